@@ -31,6 +31,9 @@ var (
 	ErrNeverReady = errors.New("the attempt has ended before it needed its files")
 	// ErrReplaced means that an upload was cancelled because a newer request sends the files of the same task.
 	ErrReplaced = errors.New("another request sends the files of this task now")
+	// ErrStoreFails means that the cluster has the files, but can't read them from its object store now. An upload
+	// that fails with this error ends the attempt, so that the attempt holds no CPU and memory during the outage.
+	ErrStoreFails = errors.New("the task's files can't be read now, because the cluster's object store fails")
 )
 
 // Arrival receives the upload of a task's input files, and hands them to the attempt that waits for them. An upload may
@@ -54,6 +57,8 @@ type Arrival struct {
 	full time.Time
 	// unwritable means that the last upload failed on a disk error other than a full disk.
 	unwritable bool
+	// storeFails means that the last upload failed with ErrStoreFails.
+	storeFails bool
 	// path is the path of the tar archive that holds the input files. It is "" until the archive has arrived.
 	path string
 }
@@ -121,14 +126,16 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	return err
 }
 
-// failed records why an upload has failed. It returns true if the disk has been full for too long.
+// failed records why an upload has failed. It returns true if the attempt should stop waiting, because the object
+// store fails or the disk has been full for too long.
 func (a *Arrival) failed(err error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.problem, a.unwritable = problemOf(err), errors.As(err, new(*fs.PathError))
+	a.storeFails = errors.Is(err, ErrStoreFails)
 	if !errors.Is(err, ErrDiskFull) {
 		a.full = time.Time{}
-		return false
+		return a.storeFails
 	}
 	if a.full.IsZero() {
 		a.full = time.Now()
@@ -218,6 +225,9 @@ func (a *Arrival) end(why string) (string, error) {
 	defer a.mu.Unlock()
 	if !a.full.IsZero() {
 		return "", ErrDiskFull // A full disk is the node's fault, so the task is retried.
+	}
+	if a.storeFails {
+		return "", &runtime.Failure{Outcome: task.ImageUnavailable, Err: ErrStoreFails}
 	}
 	if a.unwritable {
 		return "", errors.New("the node can't store the files of the task: " + a.problem)

@@ -55,6 +55,20 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	return attemptStatus(err)
 }
 
+// FilesUnavailable ends an attempt that waits for input files which the object store can't deliver now. It does nothing
+// while a client sends the files, or if the attempt has them already.
+func (s *AttachServer) FilesUnavailable(ctx context.Context, token *ecsv1.Token) (*ecsv1.FilesUnavailableAnswer, error) {
+	id := wire.ToAttemptID(token)
+	others := s.countSender(id, 1)
+	defer s.countSender(id, -1)
+	if others == 0 {
+		begin := func() error { return nil }
+		next := func(context.Context) ([]byte, error) { return nil, files.ErrStoreFails }
+		_ = s.attempts.SendFiles(ctx, id, begin, next) // It always fails. The leader sees whether the attempt ends.
+	}
+	return &ecsv1.FilesUnavailableAnswer{}, nil
+}
+
 // countSender adds change to the number of calls that are sending files to an attempt. It returns the previous number.
 func (s *AttachServer) countSender(id task.AttemptID, change int) int {
 	s.mu.Lock()

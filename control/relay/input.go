@@ -129,6 +129,17 @@ func (r *Relay) OfferFiles(ctx context.Context, t *task.Task, tar io.Reader) err
 	return r.sendFiles(ctx, t, tar, true)
 }
 
+// FilesUnavailable tells the live attempt of a task that the object store can't deliver its files now. The attempt then
+// ends, unless a caller is sending the files or its agent is of an earlier release.
+func (r *Relay) FilesUnavailable(ctx context.Context, t *task.Task) error {
+	conn, live, err := r.toLive(t)
+	if err != nil {
+		return err
+	}
+	_, err = rpc.NewAttachClient(conn).FilesUnavailable(ctx, wire.FromAttemptID(live.AttemptID(t.ID)))
+	return err
+}
+
 func (r *Relay) sendFiles(ctx context.Context, t *task.Task, tar io.Reader, yields bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an incomplete tar must not look complete

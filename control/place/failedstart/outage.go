@@ -15,10 +15,13 @@ type source struct {
 	// The leader cannot compare encrypted credentials, but it knows that the items of a batch have the same ones.
 	hasCredentials bool
 	batch          task.ID
+	// Input files may come from the object store, whose outage must not hold up tasks without them.
+	awaitsFiles bool
 }
 
 func sourceOf(t *task.Task) source {
 	s := source{owner: t.Owner, image: t.Spec.PinnedImage(), pull: t.Spec.Pull, hasCredentials: t.Spec.HasAuth}
+	s.awaitsFiles = t.Spec.AwaitFiles
 	if s.hasCredentials {
 		s.batch = t.Batch
 	}

@@ -182,7 +182,7 @@ func (v *View) ProbeNode(t *task.Task) *task.Node {
 
 // Explain says for people what the task waits for.
 func (w Wait) Explain() string {
-	return fmt.Sprintf("its image cannot be downloaded now (%s); ECS keeps trying until %s",
+	return fmt.Sprintf("it cannot start now (%s); ECS keeps trying until %s",
 		w.Reason, w.Until.UTC().Format(time.RFC3339))
 }
 

@@ -24,7 +24,7 @@ var errNoTurn = errors.New("other items of the batch are getting their files")
 
 // batchFiles are the files for the items of a running batch. Each item gets the batch's shared files, then its per-item files, and then the
 // files that retries have added. No client sends files to an item directly, so the item's agent is called even while the store is down. The
-// calls keep the attempt waiting; without them, one item after another would fail.
+// calls keep an attempt waiting that Sender.endAttempt cannot end; without them, one item after another would fail.
 type batchFiles struct {
 	keeper   *Keeper
 	batch    *state.Batch

@@ -145,6 +145,8 @@ type agentsFunc func(tar io.Reader) error
 
 func (f agentsFunc) OfferFiles(_ context.Context, _ *task.Task, tar io.Reader) error { return f(tar) }
 
+func (agentsFunc) FilesUnavailable(context.Context, *task.Task) error { return nil }
+
 func TestItemsTakeTurnsWithoutAMinuteOfSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -25,6 +25,7 @@ const firstStartsWithin = 5 * time.Second
 // Agents sends a tar to the live attempt of a task, unless a caller does so; see relay.Relay.
 type Agents interface {
 	OfferFiles(ctx context.Context, t *task.Task, tar io.Reader) error
+	FilesUnavailable(ctx context.Context, t *task.Task) error
 }
 
 // Batches is the part of batch.Service that a Sender needs.

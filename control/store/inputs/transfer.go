@@ -13,6 +13,15 @@ import (
 	"ecs/internal/wait"
 )
 
+const (
+	// storePatience is how long an attempt waits for a failing store. Its task then waits in the queue instead, where
+	// it keeps no other work from the node.
+	storePatience = 5 * time.Second
+	// noticeWithin limits the call that ends such an attempt. The call blocks while the attempt waits for its image,
+	// and the store may recover meanwhile.
+	noticeWithin = 2 * time.Second
+)
+
 // unreadable is an error of the store, as opposed to one of an agent.
 type unreadable struct{ error }
 
@@ -26,6 +35,7 @@ type source func(ctx context.Context, send func(io.Reader) error) error
 func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 	// The first try often arrives before the assignment, so the first pause is short.
 	backoff := wait.Backoff{First: 5 * time.Millisecond, Longest: 5 * time.Second}
+	began := time.Now()
 	for warned := false; ; {
 		err := from(ctx, func(tar io.Reader) error { return s.agents.OfferFiles(ctx, t, tar) })
 		if err == nil || ctx.Err() != nil {
@@ -38,7 +48,21 @@ func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 		if t.Batch != "" && s.gaveUp(ctx, t, err) || backoff.Wait(ctx) != nil {
 			return
 		}
+		if errors.As(err, new(unreadable)) && lasting(err) == "" && time.Since(began) >= storePatience {
+			s.endAttempt(ctx, t)
+		}
 	}
+}
+
+// endAttempt asks an agent to end an attempt whose files the store can't deliver now.
+func (s *Sender) endAttempt(ctx context.Context, t *task.Task) {
+	// With an earlier log version, the task could not wait in the queue for the end of an outage, and would fail.
+	if s.keeper.log.Snapshot().LogVersion() < state.LogVersionOutages {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeWithin)
+	defer cancel()
+	_ = s.agents.FilesUnavailable(ctx, t) // If it fails, the attempt waits on, and the next failed read repeats it.
 }
 
 // copy copies the files of a batch to the batch that retries it, because the original's folder may be deleted first.

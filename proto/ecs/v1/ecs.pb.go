@@ -13356,6 +13356,42 @@ func (*FilesStored) Descriptor() ([]byte, []int) {
 	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
+type FilesUnavailableAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FilesUnavailableAnswer) Reset() {
+	*x = FilesUnavailableAnswer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FilesUnavailableAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FilesUnavailableAnswer) ProtoMessage() {}
+
+func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
+func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+}
+
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
 type TunnelPiece struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13368,7 +13404,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13380,7 +13416,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13393,7 +13429,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -13438,7 +13474,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13450,7 +13486,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13463,7 +13499,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -13549,7 +13585,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13561,7 +13597,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13574,7 +13610,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -13608,7 +13644,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13620,7 +13656,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13633,7 +13669,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -13662,7 +13698,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13674,7 +13710,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13687,7 +13723,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -13715,7 +13751,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13727,7 +13763,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13740,7 +13776,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -13759,7 +13795,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13771,7 +13807,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13784,7 +13820,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -13809,7 +13845,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13821,7 +13857,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13834,7 +13870,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -13896,7 +13932,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13908,7 +13944,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13921,7 +13957,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -13945,7 +13981,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13957,7 +13993,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13970,7 +14006,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -14027,7 +14063,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14039,7 +14075,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14052,7 +14088,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Refusal) GetCode() string {
@@ -14084,7 +14120,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14096,7 +14132,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14109,7 +14145,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 type ReadIndexAnswer struct {
@@ -14122,7 +14158,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14134,7 +14170,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14147,7 +14183,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -14174,7 +14210,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14186,7 +14222,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14199,7 +14235,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -14220,7 +14256,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14232,7 +14268,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14245,7 +14281,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -14279,7 +14315,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14291,7 +14327,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14304,7 +14340,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -14325,7 +14361,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14337,7 +14373,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14350,7 +14386,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -14387,7 +14423,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14399,7 +14435,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14412,7 +14448,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -14453,7 +14489,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14465,7 +14501,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14478,7 +14514,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -14542,7 +14578,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14554,7 +14590,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14567,7 +14603,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -14614,7 +14650,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14626,7 +14662,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14639,7 +14675,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -14680,7 +14716,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14692,7 +14728,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14705,7 +14741,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -14732,7 +14768,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14744,7 +14780,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14757,7 +14793,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 type UpgradeAnswer struct {
@@ -14770,7 +14806,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14782,7 +14818,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14795,7 +14831,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -14821,7 +14857,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14833,7 +14869,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14846,7 +14882,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 type GoAnswer struct {
@@ -14858,7 +14894,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14870,7 +14906,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14883,7 +14919,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -14904,7 +14940,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14916,7 +14952,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14929,7 +14965,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -14955,7 +14991,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14967,7 +15003,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14980,7 +15016,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -15005,7 +15041,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15017,7 +15053,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15030,7 +15066,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -15083,7 +15119,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15095,7 +15131,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15108,7 +15144,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -15120,7 +15156,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15132,7 +15168,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15145,7 +15181,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 type DownloadsAnswer struct {
@@ -15157,7 +15193,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15169,7 +15205,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15182,7 +15218,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -15204,7 +15240,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15216,7 +15252,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15229,7 +15265,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -15263,7 +15299,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15275,7 +15311,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15288,7 +15324,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -15307,7 +15343,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15319,7 +15355,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15332,7 +15368,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -15361,7 +15397,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15373,7 +15409,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15386,7 +15422,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -15464,7 +15500,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15476,7 +15512,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15489,7 +15525,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -15526,7 +15562,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15538,7 +15574,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15551,7 +15587,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -15593,7 +15629,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15605,7 +15641,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15618,7 +15654,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -15652,7 +15688,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15664,7 +15700,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15677,7 +15713,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -15697,7 +15733,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15709,7 +15745,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15722,7 +15758,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -15748,7 +15784,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15760,7 +15796,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15773,7 +15809,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -15790,7 +15826,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15802,7 +15838,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15815,7 +15851,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -15857,7 +15893,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15869,7 +15905,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15882,7 +15918,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -15905,7 +15941,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15917,7 +15953,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15930,7 +15966,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -15964,7 +16000,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15976,7 +16012,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15989,7 +16025,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -16007,7 +16043,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16019,7 +16055,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16032,7 +16068,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -16058,7 +16094,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16070,7 +16106,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16083,7 +16119,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Blob) GetId() string {
@@ -16202,7 +16238,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16214,7 +16250,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16227,7 +16263,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Backup) GetId() string {
@@ -16303,7 +16339,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16315,7 +16351,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16328,7 +16364,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -16360,7 +16396,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16372,7 +16408,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16385,7 +16421,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -16441,7 +16477,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16453,7 +16489,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16466,7 +16502,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -16499,7 +16535,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16511,7 +16547,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16524,7 +16560,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -16590,7 +16626,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16602,7 +16638,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16615,7 +16651,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -16675,7 +16711,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16687,7 +16723,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16700,7 +16736,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Build) GetOwner() string {
@@ -16804,7 +16840,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16816,7 +16852,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16829,7 +16865,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -16859,7 +16895,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16871,7 +16907,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16884,7 +16920,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -16935,7 +16971,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16947,7 +16983,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16960,7 +16996,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -17011,7 +17047,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17023,7 +17059,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17036,7 +17072,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -17088,7 +17124,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17100,7 +17136,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17113,7 +17149,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -17163,7 +17199,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17175,7 +17211,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17188,7 +17224,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -17222,7 +17258,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17234,7 +17270,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17247,7 +17283,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -17267,7 +17303,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17279,7 +17315,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17292,7 +17328,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -17313,7 +17349,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17325,7 +17361,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17338,7 +17374,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -17378,7 +17414,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17390,7 +17426,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17403,7 +17439,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -17479,7 +17515,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17491,7 +17527,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17504,7 +17540,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -17530,7 +17566,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17542,7 +17578,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17555,7 +17591,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -17607,7 +17643,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17619,7 +17655,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17632,7 +17668,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *SavedBase) GetId() string {
@@ -17683,7 +17719,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17695,7 +17731,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17708,7 +17744,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -17749,7 +17785,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17761,7 +17797,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17774,7 +17810,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -17800,7 +17836,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17812,7 +17848,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17825,7 +17861,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -17850,7 +17886,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17862,7 +17898,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17875,7 +17911,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -19138,7 +19174,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
 	"\x06yields\x18\x03 \x01(\bR\x06yields\"\r\n" +
-	"\vFilesStored\"a\n" +
+	"\vFilesStored\"\x18\n" +
+	"\x16FilesUnavailableAnswer\"a\n" +
 	"\vTunnelPiece\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x19\n" +
@@ -19487,238 +19524,239 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 230)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 231)
 var file_ecs_v1_ecs_proto_goTypes = []any{
-	(*Task)(nil),                // 0: ecs.v1.Task
-	(*Saved)(nil),               // 1: ecs.v1.Saved
-	(*Rollback)(nil),            // 2: ecs.v1.Rollback
-	(*Pause)(nil),               // 3: ecs.v1.Pause
-	(*Spec)(nil),                // 4: ecs.v1.Spec
-	(*SecretUse)(nil),           // 5: ecs.v1.SecretUse
-	(*HeaderRule)(nil),          // 6: ecs.v1.HeaderRule
-	(*Headers)(nil),             // 7: ecs.v1.Headers
-	(*HostHeaders)(nil),         // 8: ecs.v1.HostHeaders
-	(*StoredSecret)(nil),        // 9: ecs.v1.StoredSecret
-	(*SetSecret)(nil),           // 10: ecs.v1.SetSecret
-	(*StoredFiles)(nil),         // 11: ecs.v1.StoredFiles
-	(*Constraint)(nil),          // 12: ecs.v1.Constraint
-	(*Ulimit)(nil),              // 13: ecs.v1.Ulimit
-	(*File)(nil),                // 14: ecs.v1.File
-	(*Secrets)(nil),             // 15: ecs.v1.Secrets
-	(*Attempt)(nil),             // 16: ecs.v1.Attempt
-	(*Result)(nil),              // 17: ecs.v1.Result
-	(*RefusedHost)(nil),         // 18: ecs.v1.RefusedHost
-	(*Usage)(nil),               // 19: ecs.v1.Usage
-	(*Outputs)(nil),             // 20: ecs.v1.Outputs
-	(*LeftOut)(nil),             // 21: ecs.v1.LeftOut
-	(*Stream)(nil),              // 22: ecs.v1.Stream
-	(*Bill)(nil),                // 23: ecs.v1.Bill
-	(*Node)(nil),                // 24: ecs.v1.Node
-	(*SetAside)(nil),            // 25: ecs.v1.SetAside
-	(*Entry)(nil),               // 26: ecs.v1.Entry
-	(*Command)(nil),             // 27: ecs.v1.Command
-	(*UseRules)(nil),            // 28: ecs.v1.UseRules
-	(*Submit)(nil),              // 29: ecs.v1.Submit
-	(*Register)(nil),            // 30: ecs.v1.Register
-	(*Token)(nil),               // 31: ecs.v1.Token
-	(*Place)(nil),               // 32: ecs.v1.Place
-	(*Decision)(nil),            // 33: ecs.v1.Decision
-	(*Progress)(nil),            // 34: ecs.v1.Progress
-	(*Finish)(nil),              // 35: ecs.v1.Finish
-	(*Stop)(nil),                // 36: ecs.v1.Stop
-	(*PostponePause)(nil),       // 37: ecs.v1.PostponePause
-	(*StopUnused)(nil),          // 38: ecs.v1.StopUnused
-	(*MoveDeadline)(nil),        // 39: ecs.v1.MoveDeadline
-	(*SetHosts)(nil),            // 40: ecs.v1.SetHosts
-	(*NoteSaved)(nil),           // 41: ecs.v1.NoteSaved
-	(*NotePauseError)(nil),      // 42: ecs.v1.NotePauseError
-	(*PauseWaiting)(nil),        // 43: ecs.v1.PauseWaiting
-	(*ResumeSandbox)(nil),       // 44: ecs.v1.ResumeSandbox
-	(*NoteRollbackTold)(nil),    // 45: ecs.v1.NoteRollbackTold
-	(*LoseNode)(nil),            // 46: ecs.v1.LoseNode
-	(*LoseAttempt)(nil),         // 47: ecs.v1.LoseAttempt
-	(*SetNode)(nil),             // 48: ecs.v1.SetNode
-	(*Expire)(nil),              // 49: ecs.v1.Expire
-	(*Forget)(nil),              // 50: ecs.v1.Forget
-	(*Wish)(nil),                // 51: ecs.v1.Wish
-	(*Batch)(nil),               // 52: ecs.v1.Batch
-	(*Bundle)(nil),              // 53: ecs.v1.Bundle
-	(*MovedResults)(nil),        // 54: ecs.v1.MovedResults
-	(*MoveResults)(nil),         // 55: ecs.v1.MoveResults
-	(*NoteItemFiles)(nil),       // 56: ecs.v1.NoteItemFiles
-	(*BatchPiece)(nil),          // 57: ecs.v1.BatchPiece
-	(*BatchItems)(nil),          // 58: ecs.v1.BatchItems
-	(*BatchItem)(nil),           // 59: ecs.v1.BatchItem
-	(*BatchEnds)(nil),           // 60: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),          // 61: ecs.v1.StoreBatch
-	(*StartItems)(nil),          // 62: ecs.v1.StartItems
-	(*StartedItem)(nil),         // 63: ecs.v1.StartedItem
-	(*StopBatch)(nil),           // 64: ecs.v1.StopBatch
-	(*ForgetBatches)(nil),       // 65: ecs.v1.ForgetBatches
-	(*Resume)(nil),              // 66: ecs.v1.Resume
-	(*Waited)(nil),              // 67: ecs.v1.Waited
-	(*Found)(nil),               // 68: ecs.v1.Found
-	(*ForgetNodes)(nil),         // 69: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),            // 70: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),         // 71: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),         // 72: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),    // 73: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),     // 74: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),           // 75: ecs.v1.NoteStore
-	(*ChangeSettings)(nil),      // 76: ecs.v1.ChangeSettings
-	(*Setting)(nil),             // 77: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),   // 78: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),       // 79: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),          // 80: ecs.v1.DailyUsage
-	(*PutKey)(nil),              // 81: ecs.v1.PutKey
-	(*RevokeKey)(nil),           // 82: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),           // 83: ecs.v1.UpdateKey
-	(*PutToken)(nil),            // 84: ecs.v1.PutToken
-	(*SpendToken)(nil),          // 85: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),   // 86: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),     // 87: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),    // 88: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),    // 89: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),           // 90: ecs.v1.GossipKey
-	(*GossipKeys)(nil),          // 91: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),        // 92: ecs.v1.GossipHolder
-	(*APIKey)(nil),              // 93: ecs.v1.APIKey
-	(*Ceilings)(nil),            // 94: ecs.v1.Ceilings
-	(*Names)(nil),               // 95: ecs.v1.Names
-	(*JoinToken)(nil),           // 96: ecs.v1.JoinToken
-	(*TokenUse)(nil),            // 97: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),  // 98: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),      // 99: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),      // 100: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),      // 101: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),            // 102: ecs.v1.Schedule
-	(*ScheduleRun)(nil),         // 103: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),      // 104: ecs.v1.ChangeSchedule
-	(*SettleRun)(nil),           // 105: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),       // 106: ecs.v1.WebhookTarget
-	(*Delivery)(nil),            // 107: ecs.v1.Delivery
-	(*DeliveryID)(nil),          // 108: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),            // 109: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),    // 110: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),        // 111: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),         // 112: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),       // 113: ecs.v1.DeliveryTries
-	(*Member)(nil),              // 114: ecs.v1.Member
-	(*AgentMessage)(nil),        // 115: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 116: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 117: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 118: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 119: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 120: ecs.v1.HandOn
-	(*Taken)(nil),               // 121: ecs.v1.Taken
-	(*Goodbye)(nil),             // 122: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 123: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 124: ecs.v1.Grant
-	(*Take)(nil),                // 125: ecs.v1.Take
-	(*CallOff)(nil),             // 126: ecs.v1.CallOff
-	(*Held)(nil),                // 127: ecs.v1.Held
-	(*HandedOn)(nil),            // 128: ecs.v1.HandedOn
-	(*Leave)(nil),               // 129: ecs.v1.Leave
-	(*Welcome)(nil),             // 130: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 131: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 132: ecs.v1.Assignment
-	(*TurnRequest)(nil),         // 133: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),          // 134: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),         // 135: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),          // 136: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),         // 137: ecs.v1.StopAttempt
-	(*HostList)(nil),            // 138: ecs.v1.HostList
-	(*StatusAnswer)(nil),        // 139: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 140: ecs.v1.Redirect
-	(*Refused)(nil),             // 141: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 142: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 143: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 144: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 145: ecs.v1.FilesStored
-	(*TunnelPiece)(nil),         // 146: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),         // 147: ecs.v1.AttachInput
-	(*InputData)(nil),           // 148: ecs.v1.InputData
-	(*WindowSize)(nil),          // 149: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 150: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 151: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 152: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 153: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 154: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 155: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 156: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 157: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 158: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 159: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 160: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 161: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 162: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 163: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 164: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 165: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 166: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 167: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 168: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 169: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 170: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 171: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 172: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 173: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 174: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 175: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),    // 176: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),     // 177: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),     // 178: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),   // 179: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 180: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 181: ecs.v1.RunningContainer
-	(*DiskUse)(nil),             // 182: ecs.v1.DiskUse
-	(*LogRequest)(nil),          // 183: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 184: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 185: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 186: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 187: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 188: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 189: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 190: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 191: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 192: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                // 193: ecs.v1.Blob
-	(*Backup)(nil),              // 194: ecs.v1.Backup
-	(*ForgetBackups)(nil),       // 195: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),          // 196: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),         // 197: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),           // 198: ecs.v1.ImageName
-	(*ImageTemplate)(nil),       // 199: ecs.v1.ImageTemplate
-	(*Build)(nil),               // 200: ecs.v1.Build
-	(*BuildLine)(nil),           // 201: ecs.v1.BuildLine
-	(*StartBuild)(nil),          // 202: ecs.v1.StartBuild
-	(*ReportBuild)(nil),         // 203: ecs.v1.ReportBuild
-	(*EndBuild)(nil),            // 204: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),       // 205: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),         // 206: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),           // 207: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),             // 208: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),       // 209: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),         // 210: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),        // 211: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),          // 212: ecs.v1.SavedPiece
-	(*SavedBase)(nil),           // 213: ecs.v1.SavedBase
-	(*LayerPiece)(nil),          // 214: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),      // 215: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),       // 216: ecs.v1.NetworkAnswer
-	nil,                         // 217: ecs.v1.Spec.LabelsEntry
-	nil,                         // 218: ecs.v1.Headers.ByHostEntry
-	nil,                         // 219: ecs.v1.HostHeaders.ValuesEntry
-	nil,                         // 220: ecs.v1.StoredSecret.MetadataEntry
-	nil,                         // 221: ecs.v1.Node.AttributesEntry
-	nil,                         // 222: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 223: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 224: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 225: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 226: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 227: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 228: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil), // 229: ecs.v1.ImageManifest.Layer
+	(*Task)(nil),                   // 0: ecs.v1.Task
+	(*Saved)(nil),                  // 1: ecs.v1.Saved
+	(*Rollback)(nil),               // 2: ecs.v1.Rollback
+	(*Pause)(nil),                  // 3: ecs.v1.Pause
+	(*Spec)(nil),                   // 4: ecs.v1.Spec
+	(*SecretUse)(nil),              // 5: ecs.v1.SecretUse
+	(*HeaderRule)(nil),             // 6: ecs.v1.HeaderRule
+	(*Headers)(nil),                // 7: ecs.v1.Headers
+	(*HostHeaders)(nil),            // 8: ecs.v1.HostHeaders
+	(*StoredSecret)(nil),           // 9: ecs.v1.StoredSecret
+	(*SetSecret)(nil),              // 10: ecs.v1.SetSecret
+	(*StoredFiles)(nil),            // 11: ecs.v1.StoredFiles
+	(*Constraint)(nil),             // 12: ecs.v1.Constraint
+	(*Ulimit)(nil),                 // 13: ecs.v1.Ulimit
+	(*File)(nil),                   // 14: ecs.v1.File
+	(*Secrets)(nil),                // 15: ecs.v1.Secrets
+	(*Attempt)(nil),                // 16: ecs.v1.Attempt
+	(*Result)(nil),                 // 17: ecs.v1.Result
+	(*RefusedHost)(nil),            // 18: ecs.v1.RefusedHost
+	(*Usage)(nil),                  // 19: ecs.v1.Usage
+	(*Outputs)(nil),                // 20: ecs.v1.Outputs
+	(*LeftOut)(nil),                // 21: ecs.v1.LeftOut
+	(*Stream)(nil),                 // 22: ecs.v1.Stream
+	(*Bill)(nil),                   // 23: ecs.v1.Bill
+	(*Node)(nil),                   // 24: ecs.v1.Node
+	(*SetAside)(nil),               // 25: ecs.v1.SetAside
+	(*Entry)(nil),                  // 26: ecs.v1.Entry
+	(*Command)(nil),                // 27: ecs.v1.Command
+	(*UseRules)(nil),               // 28: ecs.v1.UseRules
+	(*Submit)(nil),                 // 29: ecs.v1.Submit
+	(*Register)(nil),               // 30: ecs.v1.Register
+	(*Token)(nil),                  // 31: ecs.v1.Token
+	(*Place)(nil),                  // 32: ecs.v1.Place
+	(*Decision)(nil),               // 33: ecs.v1.Decision
+	(*Progress)(nil),               // 34: ecs.v1.Progress
+	(*Finish)(nil),                 // 35: ecs.v1.Finish
+	(*Stop)(nil),                   // 36: ecs.v1.Stop
+	(*PostponePause)(nil),          // 37: ecs.v1.PostponePause
+	(*StopUnused)(nil),             // 38: ecs.v1.StopUnused
+	(*MoveDeadline)(nil),           // 39: ecs.v1.MoveDeadline
+	(*SetHosts)(nil),               // 40: ecs.v1.SetHosts
+	(*NoteSaved)(nil),              // 41: ecs.v1.NoteSaved
+	(*NotePauseError)(nil),         // 42: ecs.v1.NotePauseError
+	(*PauseWaiting)(nil),           // 43: ecs.v1.PauseWaiting
+	(*ResumeSandbox)(nil),          // 44: ecs.v1.ResumeSandbox
+	(*NoteRollbackTold)(nil),       // 45: ecs.v1.NoteRollbackTold
+	(*LoseNode)(nil),               // 46: ecs.v1.LoseNode
+	(*LoseAttempt)(nil),            // 47: ecs.v1.LoseAttempt
+	(*SetNode)(nil),                // 48: ecs.v1.SetNode
+	(*Expire)(nil),                 // 49: ecs.v1.Expire
+	(*Forget)(nil),                 // 50: ecs.v1.Forget
+	(*Wish)(nil),                   // 51: ecs.v1.Wish
+	(*Batch)(nil),                  // 52: ecs.v1.Batch
+	(*Bundle)(nil),                 // 53: ecs.v1.Bundle
+	(*MovedResults)(nil),           // 54: ecs.v1.MovedResults
+	(*MoveResults)(nil),            // 55: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),          // 56: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),             // 57: ecs.v1.BatchPiece
+	(*BatchItems)(nil),             // 58: ecs.v1.BatchItems
+	(*BatchItem)(nil),              // 59: ecs.v1.BatchItem
+	(*BatchEnds)(nil),              // 60: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),             // 61: ecs.v1.StoreBatch
+	(*StartItems)(nil),             // 62: ecs.v1.StartItems
+	(*StartedItem)(nil),            // 63: ecs.v1.StartedItem
+	(*StopBatch)(nil),              // 64: ecs.v1.StopBatch
+	(*ForgetBatches)(nil),          // 65: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 66: ecs.v1.Resume
+	(*Waited)(nil),                 // 67: ecs.v1.Waited
+	(*Found)(nil),                  // 68: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 69: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 70: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 71: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 72: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 73: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 74: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 75: ecs.v1.NoteStore
+	(*ChangeSettings)(nil),         // 76: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 77: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 78: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 79: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 80: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 81: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 82: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 83: ecs.v1.UpdateKey
+	(*PutToken)(nil),               // 84: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 85: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 86: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 87: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 88: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 89: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 90: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 91: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 92: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 93: ecs.v1.APIKey
+	(*Ceilings)(nil),               // 94: ecs.v1.Ceilings
+	(*Names)(nil),                  // 95: ecs.v1.Names
+	(*JoinToken)(nil),              // 96: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 97: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 98: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 99: ecs.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),         // 100: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 101: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 102: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 103: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 104: ecs.v1.ChangeSchedule
+	(*SettleRun)(nil),              // 105: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 106: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 107: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 108: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 109: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 110: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 111: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 112: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 113: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 114: ecs.v1.Member
+	(*AgentMessage)(nil),           // 115: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 116: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 117: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 118: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 119: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 120: ecs.v1.HandOn
+	(*Taken)(nil),                  // 121: ecs.v1.Taken
+	(*Goodbye)(nil),                // 122: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 123: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 124: ecs.v1.Grant
+	(*Take)(nil),                   // 125: ecs.v1.Take
+	(*CallOff)(nil),                // 126: ecs.v1.CallOff
+	(*Held)(nil),                   // 127: ecs.v1.Held
+	(*HandedOn)(nil),               // 128: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 129: ecs.v1.Leave
+	(*Welcome)(nil),                // 130: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 131: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 132: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 133: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 134: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),            // 135: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 136: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 137: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 138: ecs.v1.HostList
+	(*StatusAnswer)(nil),           // 139: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 140: ecs.v1.Redirect
+	(*Refused)(nil),                // 141: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 142: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 143: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 144: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 145: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 146: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 147: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 148: ecs.v1.AttachInput
+	(*InputData)(nil),              // 149: ecs.v1.InputData
+	(*WindowSize)(nil),             // 150: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 151: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 152: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 153: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 154: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 155: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 156: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 157: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 158: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 159: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 160: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 161: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 162: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 163: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 164: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 165: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 166: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 167: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 168: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 169: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 170: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 171: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 172: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 173: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 174: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 175: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 176: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 177: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 178: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 179: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 180: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 181: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 182: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 183: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 184: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 185: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 186: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 187: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 188: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 189: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 190: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 191: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 192: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 193: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 194: ecs.v1.Blob
+	(*Backup)(nil),                 // 195: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 196: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 197: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 198: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 199: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 200: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 201: ecs.v1.Build
+	(*BuildLine)(nil),              // 202: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 203: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 204: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 205: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 206: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 207: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 208: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 209: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 210: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 211: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 212: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 213: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 214: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 215: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 216: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 217: ecs.v1.NetworkAnswer
+	nil,                            // 218: ecs.v1.Spec.LabelsEntry
+	nil,                            // 219: ecs.v1.Headers.ByHostEntry
+	nil,                            // 220: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 221: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 222: ecs.v1.Node.AttributesEntry
+	nil,                            // 223: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 224: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 225: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 226: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 227: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 228: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 229: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil),    // 230: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -19729,16 +19767,16 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	217, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	218, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	149, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	150, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	218, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	219, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	220, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	219, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	220, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	221, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	9,   // 18: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	22,  // 19: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	22,  // 20: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
@@ -19746,7 +19784,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	19,  // 22: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	18,  // 23: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	21,  // 24: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	221, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	222, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	25,  // 26: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	27,  // 27: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	29,  // 28: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -19788,12 +19826,12 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	78,  // 64: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	55,  // 65: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	56,  // 66: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	193, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	193, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	197, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	198, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	198, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	205, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	194, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	194, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	198, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	199, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	199, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	206, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	41,  // 73: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	42,  // 74: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	43,  // 75: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -19802,14 +19840,14 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	45,  // 78: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	37,  // 79: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	38,  // 80: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	200, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	202, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	203, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	204, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	201, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	203, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	204, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	205, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	40,  // 85: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	194, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	194, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	195, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	195, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	195, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	196, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	10,  // 89: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
 	104, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
 	105, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
@@ -19836,18 +19874,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	53,  // 112: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
 	53,  // 113: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
 	59,  // 114: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	222, // 115: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	223, // 115: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
 	52,  // 116: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
 	57,  // 117: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
 	63,  // 118: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
 	67,  // 119: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
 	70,  // 120: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
 	72,  // 121: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	223, // 122: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	224, // 122: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
 	11,  // 123: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	224, // 124: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	225, // 124: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
 	79,  // 125: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	225, // 126: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	226, // 126: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
 	93,  // 127: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
 	93,  // 128: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
 	96,  // 129: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
@@ -19877,17 +19915,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	80,  // 153: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
 	54,  // 154: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
 	53,  // 155: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	193, // 156: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	198, // 157: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	205, // 158: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	200, // 159: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	194, // 160: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	196, // 161: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	194, // 156: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	199, // 157: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	206, // 158: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	201, // 159: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	195, // 160: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	197, // 161: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
 	9,   // 162: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
 	102, // 163: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
 	75,  // 164: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	226, // 165: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	227, // 166: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	227, // 165: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	228, // 166: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
 	103, // 167: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
 	109, // 168: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
 	103, // 169: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
@@ -19896,8 +19934,8 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	109, // 172: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
 	103, // 173: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
 	108, // 174: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	228, // 175: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	156, // 176: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	229, // 175: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	157, // 176: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
 	116, // 177: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
 	117, // 178: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
 	119, // 179: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
@@ -19948,42 +19986,42 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	31,  // 224: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
 	31,  // 225: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
 	31,  // 226: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	148, // 227: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	149, // 228: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	149, // 227: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	150, // 228: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
 	27,  // 229: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	153, // 230: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	154, // 230: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
 	0,   // 231: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
 	24,  // 232: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	156, // 233: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	157, // 233: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
 	27,  // 234: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
 	0,   // 235: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
 	24,  // 236: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	156, // 237: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	156, // 238: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	156, // 239: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 240: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	156, // 241: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	156, // 242: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	156, // 243: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	156, // 244: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	156, // 245: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 246: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	157, // 237: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 238: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 239: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	164, // 240: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	157, // 241: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 242: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 243: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 244: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	157, // 245: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	179, // 246: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
 	31,  // 247: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
 	31,  // 248: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	181, // 249: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	182, // 249: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
 	31,  // 250: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	182, // 251: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	156, // 252: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 251: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	157, // 252: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
 	98,  // 253: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	156, // 254: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	157, // 254: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
 	31,  // 255: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	199, // 256: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	199, // 257: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	201, // 258: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	201, // 259: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	229, // 260: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	200, // 256: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	200, // 257: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	202, // 258: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	202, // 259: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	230, // 260: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
 	31,  // 261: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	213, // 262: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	214, // 262: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
 	31,  // 263: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
 	18,  // 264: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
 	8,   // 265: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
@@ -20125,7 +20163,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_Hosts)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[141].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[147].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[148].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -20136,7 +20174,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   230,
+			NumMessages:   231,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

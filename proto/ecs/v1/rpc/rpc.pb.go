@@ -49,10 +49,11 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\bCompared\x12\x12.ecs.v1.Comparison\x1a\x16.ecs.v1.ComparedAnswer2x\n" +
 	"\x06Output\x124\n" +
 	"\x04Read\x12\x15.ecs.v1.OutputRequest\x1a\x13.ecs.v1.OutputChunk0\x01\x128\n" +
-	"\aDiscard\x12\x16.ecs.v1.DiscardRequest\x1a\x15.ecs.v1.DiscardAnswer2\xae\x01\n" +
+	"\aDiscard\x12\x16.ecs.v1.DiscardRequest\x1a\x15.ecs.v1.DiscardAnswer2\xf1\x01\n" +
 	"\x06Attach\x124\n" +
 	"\x06Attach\x12\x13.ecs.v1.AttachInput\x1a\x11.ecs.v1.AttachAck(\x010\x01\x126\n" +
-	"\tSendFiles\x12\x12.ecs.v1.FilesPiece\x1a\x13.ecs.v1.FilesStored(\x01\x126\n" +
+	"\tSendFiles\x12\x12.ecs.v1.FilesPiece\x1a\x13.ecs.v1.FilesStored(\x01\x12A\n" +
+	"\x10FilesUnavailable\x12\r.ecs.v1.Token\x1a\x1e.ecs.v1.FilesUnavailableAnswer\x126\n" +
 	"\x06Tunnel\x12\x13.ecs.v1.TunnelPiece\x1a\x13.ecs.v1.TunnelPiece(\x010\x0125\n" +
 	"\x04Logs\x12-\n" +
 	"\x04Find\x12\x12.ecs.v1.LogRequest\x1a\x11.ecs.v1.LogAnswer2I\n" +
@@ -82,65 +83,67 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x05Layer\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.LayerPiece0\x01B\x1aZ\x18ecs/proto/ecs/v1/rpc;rpcb\x06proto3"
 
 var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
-	(*v1.AgentMessage)(nil),        // 0: ecs.v1.AgentMessage
-	(*v1.TurnRequest)(nil),         // 1: ecs.v1.TurnRequest
-	(*v1.MoveRequest)(nil),         // 2: ecs.v1.MoveRequest
-	(*v1.ForwardRequest)(nil),      // 3: ecs.v1.ForwardRequest
-	(*v1.ReadIndexRequest)(nil),    // 4: ecs.v1.ReadIndexRequest
-	(*v1.ExplainRequest)(nil),      // 5: ecs.v1.ExplainRequest
-	(*v1.ImagesRequest)(nil),       // 6: ecs.v1.ImagesRequest
-	(*v1.TriesRequest)(nil),        // 7: ecs.v1.TriesRequest
-	(*v1.JoinRequest)(nil),         // 8: ecs.v1.JoinRequest
-	(*v1.LeaveRequest)(nil),        // 9: ecs.v1.LeaveRequest
-	(*v1.UpgradeRequest)(nil),      // 10: ecs.v1.UpgradeRequest
-	(*v1.GoRequest)(nil),           // 11: ecs.v1.GoRequest
-	(*v1.HashRequest)(nil),         // 12: ecs.v1.HashRequest
-	(*v1.Comparison)(nil),          // 13: ecs.v1.Comparison
-	(*v1.OutputRequest)(nil),       // 14: ecs.v1.OutputRequest
-	(*v1.DiscardRequest)(nil),      // 15: ecs.v1.DiscardRequest
-	(*v1.AttachInput)(nil),         // 16: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),          // 17: ecs.v1.FilesPiece
-	(*v1.TunnelPiece)(nil),         // 18: ecs.v1.TunnelPiece
-	(*v1.LogRequest)(nil),          // 19: ecs.v1.LogRequest
-	(*v1.ContainersRequest)(nil),   // 20: ecs.v1.ContainersRequest
-	(*v1.DownloadsRequest)(nil),    // 21: ecs.v1.DownloadsRequest
-	(*v1.NetworkRequest)(nil),      // 22: ecs.v1.NetworkRequest
-	(*v1.RenewRequest)(nil),        // 23: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 24: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 25: ecs.v1.GossipHeld
-	(*v1.BlobRequest)(nil),         // 26: ecs.v1.BlobRequest
-	(*v1.BlobIDs)(nil),             // 27: ecs.v1.BlobIDs
-	(*v1.SaveRequest)(nil),         // 28: ecs.v1.SaveRequest
-	(*v1.ControlMessage)(nil),      // 29: ecs.v1.ControlMessage
-	(*v1.TurnAnswer)(nil),          // 30: ecs.v1.TurnAnswer
-	(*v1.MoveAnswer)(nil),          // 31: ecs.v1.MoveAnswer
-	(*v1.ForwardAnswer)(nil),       // 32: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 33: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 34: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 35: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),         // 36: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),          // 37: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 38: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 39: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 40: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 41: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 42: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 43: ecs.v1.OutputChunk
-	(*v1.DiscardAnswer)(nil),       // 44: ecs.v1.DiscardAnswer
-	(*v1.AttachAck)(nil),           // 45: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 46: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 47: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 48: ecs.v1.ContainersAnswer
-	(*v1.DownloadsAnswer)(nil),     // 49: ecs.v1.DownloadsAnswer
-	(*v1.NetworkAnswer)(nil),       // 50: ecs.v1.NetworkAnswer
-	(*v1.RenewAnswer)(nil),         // 51: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 52: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 53: ecs.v1.GossipRing
-	(*v1.ImageManifest)(nil),       // 54: ecs.v1.ImageManifest
-	(*v1.BlobPiece)(nil),           // 55: ecs.v1.BlobPiece
-	(*v1.SavedPiece)(nil),          // 56: ecs.v1.SavedPiece
-	(*v1.UnusedAnswer)(nil),        // 57: ecs.v1.UnusedAnswer
-	(*v1.LayerPiece)(nil),          // 58: ecs.v1.LayerPiece
+	(*v1.AgentMessage)(nil),           // 0: ecs.v1.AgentMessage
+	(*v1.TurnRequest)(nil),            // 1: ecs.v1.TurnRequest
+	(*v1.MoveRequest)(nil),            // 2: ecs.v1.MoveRequest
+	(*v1.ForwardRequest)(nil),         // 3: ecs.v1.ForwardRequest
+	(*v1.ReadIndexRequest)(nil),       // 4: ecs.v1.ReadIndexRequest
+	(*v1.ExplainRequest)(nil),         // 5: ecs.v1.ExplainRequest
+	(*v1.ImagesRequest)(nil),          // 6: ecs.v1.ImagesRequest
+	(*v1.TriesRequest)(nil),           // 7: ecs.v1.TriesRequest
+	(*v1.JoinRequest)(nil),            // 8: ecs.v1.JoinRequest
+	(*v1.LeaveRequest)(nil),           // 9: ecs.v1.LeaveRequest
+	(*v1.UpgradeRequest)(nil),         // 10: ecs.v1.UpgradeRequest
+	(*v1.GoRequest)(nil),              // 11: ecs.v1.GoRequest
+	(*v1.HashRequest)(nil),            // 12: ecs.v1.HashRequest
+	(*v1.Comparison)(nil),             // 13: ecs.v1.Comparison
+	(*v1.OutputRequest)(nil),          // 14: ecs.v1.OutputRequest
+	(*v1.DiscardRequest)(nil),         // 15: ecs.v1.DiscardRequest
+	(*v1.AttachInput)(nil),            // 16: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),             // 17: ecs.v1.FilesPiece
+	(*v1.Token)(nil),                  // 18: ecs.v1.Token
+	(*v1.TunnelPiece)(nil),            // 19: ecs.v1.TunnelPiece
+	(*v1.LogRequest)(nil),             // 20: ecs.v1.LogRequest
+	(*v1.ContainersRequest)(nil),      // 21: ecs.v1.ContainersRequest
+	(*v1.DownloadsRequest)(nil),       // 22: ecs.v1.DownloadsRequest
+	(*v1.NetworkRequest)(nil),         // 23: ecs.v1.NetworkRequest
+	(*v1.RenewRequest)(nil),           // 24: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),           // 25: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),             // 26: ecs.v1.GossipHeld
+	(*v1.BlobRequest)(nil),            // 27: ecs.v1.BlobRequest
+	(*v1.BlobIDs)(nil),                // 28: ecs.v1.BlobIDs
+	(*v1.SaveRequest)(nil),            // 29: ecs.v1.SaveRequest
+	(*v1.ControlMessage)(nil),         // 30: ecs.v1.ControlMessage
+	(*v1.TurnAnswer)(nil),             // 31: ecs.v1.TurnAnswer
+	(*v1.MoveAnswer)(nil),             // 32: ecs.v1.MoveAnswer
+	(*v1.ForwardAnswer)(nil),          // 33: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),        // 34: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),          // 35: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),           // 36: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),            // 37: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),             // 38: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),            // 39: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),          // 40: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),               // 41: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),             // 42: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),         // 43: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),            // 44: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),          // 45: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),              // 46: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),            // 47: ecs.v1.FilesStored
+	(*v1.FilesUnavailableAnswer)(nil), // 48: ecs.v1.FilesUnavailableAnswer
+	(*v1.LogAnswer)(nil),              // 49: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),       // 50: ecs.v1.ContainersAnswer
+	(*v1.DownloadsAnswer)(nil),        // 51: ecs.v1.DownloadsAnswer
+	(*v1.NetworkAnswer)(nil),          // 52: ecs.v1.NetworkAnswer
+	(*v1.RenewAnswer)(nil),            // 53: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil),    // 54: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),             // 55: ecs.v1.GossipRing
+	(*v1.ImageManifest)(nil),          // 56: ecs.v1.ImageManifest
+	(*v1.BlobPiece)(nil),              // 57: ecs.v1.BlobPiece
+	(*v1.SavedPiece)(nil),             // 58: ecs.v1.SavedPiece
+	(*v1.UnusedAnswer)(nil),           // 59: ecs.v1.UnusedAnswer
+	(*v1.LayerPiece)(nil),             // 60: ecs.v1.LayerPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -161,60 +164,62 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	15, // 15: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
 	16, // 16: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
 	17, // 17: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	18, // 18: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
-	19, // 19: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	20, // 20: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	21, // 21: ecs.v1.rpc.Downloads.List:input_type -> ecs.v1.DownloadsRequest
-	22, // 22: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
-	23, // 23: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	24, // 24: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	25, // 25: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	26, // 26: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
-	26, // 27: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
-	27, // 28: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
-	28, // 29: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
-	28, // 30: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
-	28, // 31: ecs.v1.rpc.Saves.Unused:input_type -> ecs.v1.SaveRequest
-	28, // 32: ecs.v1.rpc.Saves.Use:input_type -> ecs.v1.SaveRequest
-	28, // 33: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	28, // 34: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
-	29, // 35: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	30, // 36: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	31, // 37: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
-	32, // 38: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	33, // 39: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	34, // 40: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	35, // 41: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	36, // 42: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	37, // 43: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	38, // 44: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	39, // 45: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	40, // 46: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	41, // 47: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	42, // 48: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	43, // 49: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	44, // 50: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	45, // 51: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	46, // 52: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	18, // 53: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	47, // 54: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	48, // 55: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	49, // 56: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
-	50, // 57: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
-	51, // 58: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	52, // 59: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	53, // 60: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	54, // 61: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	55, // 62: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	27, // 63: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	56, // 64: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	56, // 65: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	57, // 66: ecs.v1.rpc.Saves.Unused:output_type -> ecs.v1.UnusedAnswer
-	57, // 67: ecs.v1.rpc.Saves.Use:output_type -> ecs.v1.UnusedAnswer
-	55, // 68: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	58, // 69: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
-	35, // [35:70] is the sub-list for method output_type
-	0,  // [0:35] is the sub-list for method input_type
+	18, // 18: ecs.v1.rpc.Attach.FilesUnavailable:input_type -> ecs.v1.Token
+	19, // 19: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
+	20, // 20: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	21, // 21: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	22, // 22: ecs.v1.rpc.Downloads.List:input_type -> ecs.v1.DownloadsRequest
+	23, // 23: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
+	24, // 24: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	25, // 25: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	26, // 26: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	27, // 27: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
+	27, // 28: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
+	28, // 29: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
+	29, // 30: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
+	29, // 31: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
+	29, // 32: ecs.v1.rpc.Saves.Unused:input_type -> ecs.v1.SaveRequest
+	29, // 33: ecs.v1.rpc.Saves.Use:input_type -> ecs.v1.SaveRequest
+	29, // 34: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	29, // 35: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
+	30, // 36: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	31, // 37: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	32, // 38: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	33, // 39: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	34, // 40: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	35, // 41: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	36, // 42: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	37, // 43: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	38, // 44: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	39, // 45: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	40, // 46: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	41, // 47: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	42, // 48: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	43, // 49: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	44, // 50: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	45, // 51: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	46, // 52: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	47, // 53: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	48, // 54: ecs.v1.rpc.Attach.FilesUnavailable:output_type -> ecs.v1.FilesUnavailableAnswer
+	19, // 55: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	49, // 56: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	50, // 57: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	51, // 58: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
+	52, // 59: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
+	53, // 60: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	54, // 61: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	55, // 62: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	56, // 63: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	57, // 64: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	28, // 65: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	58, // 66: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	58, // 67: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	59, // 68: ecs.v1.rpc.Saves.Unused:output_type -> ecs.v1.UnusedAnswer
+	59, // 69: ecs.v1.rpc.Saves.Use:output_type -> ecs.v1.UnusedAnswer
+	57, // 70: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	60, // 71: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
+	36, // [36:72] is the sub-list for method output_type
+	0,  // [0:36] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

@@ -916,9 +916,10 @@ var Output_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Attach_Attach_FullMethodName    = "/ecs.v1.rpc.Attach/Attach"
-	Attach_SendFiles_FullMethodName = "/ecs.v1.rpc.Attach/SendFiles"
-	Attach_Tunnel_FullMethodName    = "/ecs.v1.rpc.Attach/Tunnel"
+	Attach_Attach_FullMethodName           = "/ecs.v1.rpc.Attach/Attach"
+	Attach_SendFiles_FullMethodName        = "/ecs.v1.rpc.Attach/SendFiles"
+	Attach_FilesUnavailable_FullMethodName = "/ecs.v1.rpc.Attach/FilesUnavailable"
+	Attach_Tunnel_FullMethodName           = "/ecs.v1.rpc.Attach/Tunnel"
 )
 
 // AttachClient is the client API for Attach service.
@@ -933,6 +934,10 @@ type AttachClient interface {
 	// SendFiles delivers the tar that an attempt waits for. The first message names the attempt.
 	// The agent sends its header once the attempt is ready; the rest must not come before that.
 	SendFiles(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[v1.FilesPiece, v1.FilesStored], error)
+	// FilesUnavailable ends an attempt that waits for files which the object store can't deliver now, unless a client is
+	// sending them. It first waits until the attempt is ready for its files. Agents of earlier releases answer with
+	// Unimplemented, and keep waiting.
+	FilesUnavailable(ctx context.Context, in *v1.Token, opts ...grpc.CallOption) (*v1.FilesUnavailableAnswer, error)
 	// Tunnel carries one call to the helper in an attempt's container. It waits a few seconds for an
 	// attempt that is about to run, and then fails with NotFound. FailedPrecondition means that the
 	// container has no helper, ResourceExhausted that it has too many calls, and Aborted that it is still paused for Saves.Changes.
@@ -973,6 +978,16 @@ func (c *attachClient) SendFiles(ctx context.Context, opts ...grpc.CallOption) (
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Attach_SendFilesClient = grpc.ClientStreamingClient[v1.FilesPiece, v1.FilesStored]
 
+func (c *attachClient) FilesUnavailable(ctx context.Context, in *v1.Token, opts ...grpc.CallOption) (*v1.FilesUnavailableAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.FilesUnavailableAnswer)
+	err := c.cc.Invoke(ctx, Attach_FilesUnavailable_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *attachClient) Tunnel(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.TunnelPiece, v1.TunnelPiece], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Attach_ServiceDesc.Streams[2], Attach_Tunnel_FullMethodName, cOpts...)
@@ -998,6 +1013,10 @@ type AttachServer interface {
 	// SendFiles delivers the tar that an attempt waits for. The first message names the attempt.
 	// The agent sends its header once the attempt is ready; the rest must not come before that.
 	SendFiles(grpc.ClientStreamingServer[v1.FilesPiece, v1.FilesStored]) error
+	// FilesUnavailable ends an attempt that waits for files which the object store can't deliver now, unless a client is
+	// sending them. It first waits until the attempt is ready for its files. Agents of earlier releases answer with
+	// Unimplemented, and keep waiting.
+	FilesUnavailable(context.Context, *v1.Token) (*v1.FilesUnavailableAnswer, error)
 	// Tunnel carries one call to the helper in an attempt's container. It waits a few seconds for an
 	// attempt that is about to run, and then fails with NotFound. FailedPrecondition means that the
 	// container has no helper, ResourceExhausted that it has too many calls, and Aborted that it is still paused for Saves.Changes.
@@ -1017,6 +1036,9 @@ func (UnimplementedAttachServer) Attach(grpc.BidiStreamingServer[v1.AttachInput,
 }
 func (UnimplementedAttachServer) SendFiles(grpc.ClientStreamingServer[v1.FilesPiece, v1.FilesStored]) error {
 	return status.Error(codes.Unimplemented, "method SendFiles not implemented")
+}
+func (UnimplementedAttachServer) FilesUnavailable(context.Context, *v1.Token) (*v1.FilesUnavailableAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method FilesUnavailable not implemented")
 }
 func (UnimplementedAttachServer) Tunnel(grpc.BidiStreamingServer[v1.TunnelPiece, v1.TunnelPiece]) error {
 	return status.Error(codes.Unimplemented, "method Tunnel not implemented")
@@ -1056,6 +1078,24 @@ func _Attach_SendFiles_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Attach_SendFilesServer = grpc.ClientStreamingServer[v1.FilesPiece, v1.FilesStored]
 
+func _Attach_FilesUnavailable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.Token)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AttachServer).FilesUnavailable(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Attach_FilesUnavailable_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AttachServer).FilesUnavailable(ctx, req.(*v1.Token))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Attach_Tunnel_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(AttachServer).Tunnel(&grpc.GenericServerStream[v1.TunnelPiece, v1.TunnelPiece]{ServerStream: stream})
 }
@@ -1069,7 +1109,12 @@ type Attach_TunnelServer = grpc.BidiStreamingServer[v1.TunnelPiece, v1.TunnelPie
 var Attach_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "ecs.v1.rpc.Attach",
 	HandlerType: (*AttachServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "FilesUnavailable",
+			Handler:    _Attach_FilesUnavailable_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Attach",
