@@ -6,15 +6,19 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
 
 // Explain returns why a pending task has no node yet, as a sentence for people, and its
 // position among the waiting tasks of its owner; 1 is the next. For other tasks it returns ""
-// and 0. It reads all nodes.
+// and 0, except that it also explains an outage while the task probes a node. It reads all nodes.
 func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position int) {
 	t := sn.Task(id)
+	if t != nil && t.State == task.Assigned && failedstart.SourceFailedLast(t) {
+		return explainOutage(sn, h, t), 0
+	}
 	if t == nil || t.State != task.Pending {
 		return "", 0
 	}
@@ -24,10 +28,8 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if t.BackingOff {
 		return backoff(t), 0
 	}
-	if wait, _ := viewOf(sn, h, h.Now).WaitOf(t); wait.Shared {
-		return wait.Explain(), sn.Position(t)
-	}
-	if because = cmp.Or(explainCeiling(sn, h, t), explainOverdue(sn, h.Favours, t)); because != "" {
+	because = cmp.Or(explainOutage(sn, h, t), explainCeiling(sn, h, t), explainOverdue(sn, h.Favours, t))
+	if because != "" {
 		return because, sn.Position(t)
 	}
 	return tallyNodes(sn, h, t).sentence(&t.Spec), sn.Position(t)

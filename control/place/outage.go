@@ -1,8 +1,10 @@
 package place
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"ecs/control/place/failedstart"
 	"ecs/control/state"
@@ -61,4 +63,14 @@ func (q *queue) skipForOutage(p *Planner, t *task.Task) {
 	} else {
 		q.skipNeed(p.sn, t)
 	}
+}
+
+// explainOutage says that a task waits for the source of its image, or returns "".
+func explainOutage(sn *state.Snapshot, h Hints, t *task.Task) string {
+	wait, _ := viewOf(sn, h, h.Now).WaitOf(t)
+	if !wait.Shared {
+		return ""
+	}
+	const text = "it cannot start now (%s); ECS keeps trying until %s"
+	return fmt.Sprintf(text, wait.Reason, wait.Until.UTC().Format(time.RFC3339))
 }

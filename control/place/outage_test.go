@@ -198,3 +198,17 @@ func TestAMistakeThatShowsAfterAnOutageEndsAllTasksQuickly(t *testing.T) {
 	f.run(25 * time.Second)
 	f.want(last, task.ImageNotFound)
 }
+
+func TestProbesOfABrokenNodeDoNotExtendTheQueueTimeout(t *testing.T) {
+	f := newFleet(t, 1)
+	f.outage(time.Hour)
+	f.runs = time.Hour
+	f.add("bob", "other", 2)
+	f.run(time.Second)
+	f.node("new", "0")
+	id := f.addEdited(func(t *task.Task) { t.Spec.Timeouts.Queue = time.Minute })
+	f.run(time.Minute)
+	f.want(id, "")
+	f.run(11 * time.Second)
+	f.want(id, task.ImageUnavailable)
+}

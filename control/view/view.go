@@ -11,6 +11,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/place"
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -148,7 +149,8 @@ const explainTimeout = time.Second
 
 // WhyPending returns why a task waits for a node, and its position in the queue. It returns nothing if the leader does not answer.
 func (v *View) WhyPending(ctx context.Context, t *task.Task) (because string, position int) {
-	if t.State != task.Pending {
+	// A task that waits for an outage is on a node during each probe.
+	if t.State != task.Pending && !failedstart.SourceFailedLast(t) {
 		return "", 0
 	}
 	if t.Paused != nil {

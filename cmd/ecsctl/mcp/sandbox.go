@@ -122,7 +122,7 @@ func (b *sandbox) awaitNode(ctx context.Context) error {
 		return t.State != api.StatePending || t.WaitingBecause != "" && time.Now().After(due)
 	})
 	switch t := b.task.Load(); {
-	case t.WaitingBecause == "", err != nil && !errors.Is(err, context.DeadlineExceeded):
+	case t.State != api.StatePending, t.WaitingBecause == "", err != nil && !errors.Is(err, context.DeadlineExceeded):
 		return err
 	case !t.RoomExpected:
 		return fmt.Errorf("the cluster has no capacity for another container now: %s; close a sandbox, or try again later", t.WaitingBecause)

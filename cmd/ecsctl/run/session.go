@@ -90,10 +90,10 @@ func (s *session) lostConnection(id string, err error) error {
 	return cli.Exit(cli.ExitService, fmt.Errorf("lost the connection to task %s, which continues (see: ecsctl tasks show %s): %w", id, id, err))
 }
 
-// explain asks at intervals why a pending task waits, and prints each new reason.
+// explain asks at intervals why a task has not started, and prints each new reason.
 func (s *session) explain(ctx context.Context, id string) {
 	for pause := explainAfter; wait.Sleep(ctx, pause) == nil; pause = explainEvery {
-		if state, _ := s.state.Load().(string); state != api.StatePending {
+		if state, _ := s.state.Load().(string); state != api.StatePending && state != api.StateAssigned {
 			continue
 		}
 		if task, err := s.client.Get(ctx, id); err == nil {

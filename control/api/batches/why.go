@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ecs/control/batch"
+	"ecs/control/place/failedstart"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -17,14 +18,16 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 	if held := h.Batches.WhyHeld(b); held != "" {
 		v.WaitingBecause = held
 	}
-	if v.WaitingBecause != "" || v.Counts.Waiting == 0 {
+	sn := h.State.Snapshot()
+	stalled := onlyProbes(sn, b)
+	if v.WaitingBecause != "" || v.Counts.Waiting == 0 && !stalled {
 		return
 	}
-	sn := h.State.Snapshot()
 	because, chosen := batch.WhyNotFed(sn, b)
 	if b.Queued > 0 || b.Running == 0 || because == "" {
 		for t := range sn.OpenItems(b) {
-			if t.State == task.Pending && (!t.BackingOff || b.Queued == 0) {
+			probes := b.Queued == 0 && failedstart.SourceFailedLast(t)
+			if probes || t.State == task.Pending && (!t.BackingOff || b.Queued == 0) {
 				because, _ = h.State.WhyPending(ctx, t)
 				// With a rate, it is usual that nothing runs in the moment before the next item is placed.
 				chosen = b.Rate > 0 && time.Since(t.SubmittedAt) < time.Second
@@ -32,7 +35,7 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 			}
 		}
 	}
-	if b.Running > 0 && !onlyProbes(sn, b) || chosen {
+	if b.Running > 0 && !stalled || chosen {
 		v.LimitedBecause = because
 	} else {
 		v.WaitingBecause = because
@@ -47,8 +50,7 @@ func onlyProbes(sn *state.Snapshot, b *state.Batch) bool {
 		if t.State == task.Running {
 			return false
 		}
-		attempts := t.PassedOn()
-		sourceFailed = sourceFailed || len(attempts) > 0 && attempts[len(attempts)-1].SourceFailed
+		sourceFailed = sourceFailed || failedstart.SourceFailedLast(t)
 	}
 	return sourceFailed
 }

@@ -123,10 +123,7 @@ func (m *Memory) Restore(tasks iter.Seq[*task.Task], now time.Time) {
 	defer m.mu.Unlock()
 	for t := range tasks {
 		attempts := t.PassedOn()
-		if t.State == task.Running || len(attempts) == 0 {
-			continue
-		}
-		if last := attempts[len(attempts)-1]; last.SourceFailed && within(now, last.EndedAt, relevantFor) {
+		if SourceFailedLast(t) && within(now, attempts[len(attempts)-1].EndedAt, relevantFor) {
 			m.restoreFrom(t, attempts, now)
 		}
 	}

@@ -57,6 +57,13 @@ func CauseOf(a task.Attempt) Cause {
 	return NodeFault
 }
 
+// SourceFailedLast reports whether a task has not started since the source of its image failed its last attempt.
+func SourceFailedLast(t *task.Task) bool {
+	attempts := t.PassedOn()
+	waits := t.State == task.Pending || t.State == task.Assigned
+	return waits && len(attempts) > 0 && attempts[len(attempts)-1].SourceFailed
+}
+
 // waitLimit returns the limit that Table sets for a task.
 func waitLimit(t *task.Task, cause Cause) time.Duration {
 	limit := Table[cause].TaskWaits

@@ -5,7 +5,6 @@ import (
 	"hash/crc32"
 	"time"
 
-	"ecs/control/state"
 	"ecs/internal/task"
 )
 
@@ -13,8 +12,6 @@ const (
 	// The pause between two probes grows with the square of the wait so far, from shortestPause until it reaches
 	// longestPause after a wait of longestPauseAfter. A short outage thus costs only a few more seconds.
 	shortestPause, longestPause, longestPauseAfter = 2 * time.Second, time.Minute, 150 * time.Second
-	// MaxWaiting limits how many tasks of one owner are looked at during an outage. The others wait behind them.
-	MaxWaiting = 10_000
 )
 
 // Wait describes a task whose source fails on several nodes, or on all nodes that the task may use.
@@ -27,7 +24,7 @@ type Wait struct {
 	ProbeDue bool
 	// Shared is false if another node still starts such tasks. The task then waits only for capacity on that node.
 	Shared bool
-	// Until is when the limit of Table is reached. It matters only if Shared is true.
+	// Until is when the limit of Table is reached.
 	Until  time.Time
 	Reason string // Reason says what the source does.
 
@@ -49,7 +46,7 @@ type extent struct {
 	works   bool // Another node starts such tasks, or has the image.
 }
 
-// WaitOf returns how a pending task waits for an outage. It returns false if the task does not.
+// WaitOf returns how a task waits for an outage. It returns false if the task does not.
 func (v *View) WaitOf(t *task.Task) (Wait, bool) {
 	h, o := v.historyOf(t)
 	if len(o.nodes) == 0 {
@@ -126,9 +123,10 @@ func (v *View) beganAt(h history, o outage) time.Time {
 		return h.ofSource[0].EndedAt
 	}
 	queued := t.SubmittedAt
-	if before := len(t.Attempts) - len(h.failed) - len(h.ofSource); before > 0 {
-		a := t.Attempts[before-1]
-		queued = later(a.EndedAt, a.RetryAt)
+	for _, a := range t.Attempts {
+		if !a.PassedOn || !a.RetryAt.IsZero() {
+			queued = later(queued, later(a.EndedAt, a.RetryAt))
+		}
 	}
 	return later(o.since, queued)
 }
@@ -178,46 +176,4 @@ func (v *View) ProbeNode(t *task.Task) *task.Node {
 		}
 	}
 	return oldest
-}
-
-// Explain says for people what the task waits for.
-func (w Wait) Explain() string {
-	return fmt.Sprintf("it cannot start now (%s); ECS keeps trying until %s",
-		w.Reason, w.Until.UTC().Format(time.RFC3339))
-}
-
-// Review looks at the tasks that wait for an outage. It returns those that have waited too long, by the reason with
-// which they end, and reports whether any task waits. The caller must call it about every second while one does.
-func (v *View) Review() (overdue map[string][]task.ID, waiting bool) {
-	overdue = make(map[string][]task.ID)
-	for _, owner := range v.Memory.failingOwners(v.Now) {
-		t := v.Snapshot.First(owner)
-		for seen := 0; t != nil && seen < MaxWaiting; seen++ {
-			w, waits := v.WaitOf(t)
-			waiting = waiting || waits
-			if w.Shared && v.Now.Before(w.Until) {
-				v.Memory.noteWaiting(t, v.Now)
-			}
-			if w.Shared && w.certain && !v.Now.Before(w.Until) {
-				reason := fmt.Sprintf("%s (ECS has kept trying for %v)", w.Reason, waitLimit(t, Outage))
-				overdue[reason] = append(overdue[reason], t.ID)
-			}
-			t = v.Snapshot.PendingBySeq(v.Snapshot.NextSeq(t))
-		}
-	}
-	return overdue, waiting
-}
-
-// SuspendsQueueTimeout reports whether a pending task must not end at its queue timeout, because it waits for an outage
-// or did so a short time ago. The timeout thus begins again when the outage ends, except for a task of API v1.
-func (v *View) SuspendsQueueTimeout(t *task.Task) bool {
-	w, _ := v.WaitOf(t)
-	switch {
-	case t.API == task.V1:
-		// The wait has a limit that is just as short, and ends with a better reason.
-		return w.Shared && w.certain && w.Until.Before(state.QueuedSince(t).Add(t.Spec.Timeouts.Queue+time.Second))
-	case w.Shared && v.Now.Before(w.Until):
-		return true
-	}
-	return within(v.Now, v.Memory.waitedAt(t), max(t.Spec.Timeouts.Queue, shortestPause))
 }
