@@ -57,7 +57,9 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 
 // FilesUnavailable ends an attempt that waits for input files which the object store can't deliver now. It does nothing
 // while a client sends the files, or if the attempt has them already.
-func (s *AttachServer) FilesUnavailable(ctx context.Context, token *ecsv1.Token) (*ecsv1.FilesUnavailableAnswer, error) {
+func (s *AttachServer) FilesUnavailable(
+	ctx context.Context, token *ecsv1.Token,
+) (*ecsv1.FilesUnavailableAnswer, error) {
 	id := wire.ToAttemptID(token)
 	others := s.countSender(id, 1)
 	defer s.countSender(id, -1)

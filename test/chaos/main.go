@@ -91,7 +91,7 @@ func run(args []string) int {
 	flags.IntVar(&o.floor.Found, "found", 0, "minimum `NUMBER` of damages that a control node found")
 	flags.IntVar(&o.floor.Stored, "stored", 100, "minimum `NUMBER` of results that agents uploaded, with -store")
 	flags.IntVar(&o.floor.Copied, "copied", 1, "minimum `NUMBER` of results that agents could not upload and the leader copied, with -store and without -only")
-	flags.IntVar(&o.floor.Pulls, "pulls", 2, "minimum `NUMBER` of batches of new images, with containers and without -only")
+	flags.IntVar(&o.floor.Pulls, "pulls", 2, "minimum `NUMBER` of batches of new images, without -only")
 	_ = flags.Parse(args) // it exits on errors
 	if err := o.settle(); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)

@@ -289,7 +289,7 @@ func (x *exchange) json(document fields) {
 // fail replaces the response by an error.
 func (x *exchange) fail(status int) {
 	codes := map[int]string{401: "UNAUTHORIZED", 403: "DENIED", 404: "BLOB_UNKNOWN", 429: "TOOMANYREQUESTS"}
-	if x.kind == manifestKind {
+	if strings.Contains(x.URL.Path, "/manifests/") {
 		codes[404] = "MANIFEST_UNKNOWN"
 	}
 	x.replace(status)

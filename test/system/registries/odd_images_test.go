@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"ecs/ops/package/rootfs"
 )
 
 // otherSpelling is what `uname -m` calls this machine's architecture.
@@ -72,6 +74,14 @@ func oddImages() []behaviour {
 		}))},
 		{name: "an OCI layer in a Docker manifest",
 			image: upper(func(l *layer) { l.descriptor = fields{"mediaType": ociFormat.layer} })},
+		{name: "a Docker layer in an OCI manifest",
+			image: inOCI(upper(func(l *layer) { l.descriptor = fields{"mediaType": dockerFormat.layer} }))},
+		{name: "a tar has a file twice", only: containerd, image: func(img *image) {
+			img.add(pack(rootfs.File("lower", 0o644, []byte("old")), rootfs.File("lower", 0o644, []byte(img.seed))))
+		}},
+		{name: "a tar has absolute and dotted names", image: func(img *image) {
+			img.add(pack(rootfs.Dir(".", 0o755), rootfs.File("/a/b", 0o644, nil), rootfs.File("./a//c", 0o644, nil)))
+		}},
 		{name: "a layer has no media type", only: classic,
 			image: upper(func(l *layer) { l.descriptor = fields{"mediaType": ""} })},
 		{name: "a foreign layer is in the registry", image: upper(func(l *layer) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 )
@@ -228,6 +229,18 @@ func oddManifests() []behaviour {
 					x.fail(http.StatusNotFound)
 				}
 			})},
+		{name: "a manifest exists only under its tag", only: classic, serve: always(func(x *exchange) {
+			if strings.Contains(x.URL.Path, "sha256:") {
+				x.fail(http.StatusNotFound)
+			}
+		})},
+		{name: "HEAD has the digest of a missing manifest", only: classic,
+			serve: head(set(digestHeader, digestOf(nil)))},
+		{name: "Accept must have one type on each line", only: classic, serve: always(func(x *exchange) {
+			if !slices.Contains(x.Header["Accept"], x.header.Get("Content-Type")) {
+				x.fail(http.StatusNotFound)
+			}
+		})},
 		{name: "a manifest is redirected", serve: always(func(x *exchange) {
 			if x.Host != x.hub.otherHost {
 				x.redirect(http.StatusTemporaryRedirect, atOtherHost(x, x.URL.Path))

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -35,6 +36,23 @@ func TestATaskRunsWhatDockerPulls(t *testing.T) {
 	newStage(t).compare(t, all, time.Minute)
 }
 
+// Docker Engine 20.10 panics when it pulls an image whose operating system is "Linux" with a capital letter. A task may
+// fail for such an image, but it must not take the engine from the node's other tasks.
+func TestNoImageCrashesTheEngine(t *testing.T) {
+	t.Parallel()
+	s := newStage(t)
+	inIndex := listed(func(_ *image, own fields) []fields {
+		return []fields{with(own, fields{"platform": platform("Linux", runtime.GOARCH, "")})}
+	})
+	for _, edit := range []func(*image){configured(fields{"os": "Linux"}), inIndex} {
+		got := s.Run(t, 0, on(agents["docker"], s.newHub(t, behaviour{image: edit}).request()))
+		s.engine.Docker(t, "version")
+		if got.Outcome != api.OutcomeExited && got.Outcome != api.OutcomeImageInvalid {
+			t.Errorf("got %s: %s", got.Outcome, got.Reason)
+		}
+	}
+}
+
 // compare checks that the engine pulls the image of each behaviour, and that a task runs it in both runtimes. Each of
 // the three gets a registry and an image of its own, and has that much time.
 func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
@@ -56,8 +74,8 @@ func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
 			}
 			must(t, pull(t.Context(), docker, s.newHub(t, b).request(), limit))
 		}}
-		for runtime, agent := range agents {
-			tests[runtime] = func(t *testing.T) {
+		for name, agent := range agents {
+			tests[name] = func(t *testing.T) {
 				h := s.newHub(t, b)
 				req := on(agent, h.request())
 				req.Timeouts.Pull = api.Duration(limit)
