@@ -97,7 +97,7 @@ func hide(err error, token string) error {
 	}
 	cut := func(text string) string { text, _, _ = strings.Cut(text, start); return text }
 	if f, ok := errors.AsType[*runtime.Failure](err); ok {
-		return &runtime.Failure{Outcome: f.Outcome, Reason: cut(f.Reason), Err: hide(f.Err, token)}
+		return &runtime.Failure{Outcome: f.Outcome, Blame: f.Blame, Reason: cut(f.Reason), Err: hide(f.Err, token)}
 	}
 	return errors.New(cut(err.Error()) + "(the access token)")
 }

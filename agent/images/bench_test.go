@@ -12,8 +12,8 @@ import (
 // BenchmarkEnsureLocal measures the cost of Ensure for a task whose image is on the
 // engine, without the engine's own time.
 func BenchmarkEnsureLocal(b *testing.B) {
-	s := newStore()
-	s.images["docker.io/library/mine:1"] = runtime.StoredImage{ID: "sha256:abc"}
+	s := new(store)
+	s.Put("docker.io/library/mine:1", runtime.StoredImage{ID: "sha256:abc"})
 	i := New(Config{Store: s, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 	for b.Loop() {
 		if _, err := i.Ensure(context.Background(), Request{Ref: "mine:1", Owner: "o"}); err != nil {

@@ -4,14 +4,16 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net"
 	goruntime "runtime"
-	"time"
 
 	"github.com/armon/go-metrics"
 
 	"ecs/agent/disk"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/unpackstore"
+	"ecs/internal/registry"
+	"ecs/internal/task"
 )
 
 // Config holds the settings of New.
@@ -20,6 +22,11 @@ type Config struct {
 	// Direct starts containers without Docker Engine, from layers that the agent unpacks itself. If Direct is nil, the
 	// agent unpacks nothing, and all images go into the engine.
 	Direct Direct
+	// Blobs reads the images in the cluster's object store. It may be nil if the agent is never asked for such an image.
+	Blobs Blobs
+	// Repository is the repository in which this agent tags the images that it loads into the engine. It comes from
+	// docker.StoredRepository.
+	Repository string
 	// DropPartial frees the partial layers that cancelled pulls have left on the engine. It is optional.
 	DropPartial func(context.Context) error
 	// DefaultRegistry replaces Docker Hub for image names without a registry. The name "xubuntu:latest" then means
@@ -40,41 +47,47 @@ type Config struct {
 	// MaxBytes is the maximum total size of an image's compressed layers. The default is 16 GiB. A negative value means
 	// that there is no limit.
 	MaxBytes int64
-	// StallAfter is how long a pull may go without receiving data. The default is one minute.
-	StallAfter time.Duration
 	// CacheBytes limits the total size of the downloaded images that are not in use. If CacheBytes is 0, only the free
 	// disk space limits their size.
 	CacheBytes int64
-	// CacheFile is the path of the file that lists the pulled images. LayersFile is the path of the file that holds the
-	// checksums with which damaged layers are detected.
-	CacheFile, LayersFile string
+	// Dir is the directory for the list of images and for the checksums with which damaged layers are detected. If it is
+	// empty, neither survives a restart.
+	Dir string
 	// Disk is asked to reserve disk space before each download. If it is nil, the disk is assumed to have enough space.
 	Disk *disk.Manager
-	// Stored holds the settings for stored images, which are the images in the cluster's object store.
-	Stored StoredConfig
-	// AnswerWithin is how long a registry may take to respond. The default is 10 seconds.
-	AnswerWithin time.Duration
-	Log          *slog.Logger
-	Metrics      *metrics.Metrics
+	// Dial replaces the network to registries in tests.
+	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	Log     *slog.Logger
+	Metrics *metrics.Metrics
 }
 
 func (c Config) withDefaults() Config {
-	if c.DefaultRegistry == dockerHub {
+	if c.DefaultRegistry == registry.DockerHub || c.DefaultRegistry == "index."+registry.DockerHub {
 		c.DefaultRegistry = ""
 	}
 	if c.Direct == nil {
 		c.Direct = engineOnly{unpackstore.New(c.Log)}
 	}
+	if c.DropPartial == nil {
+		c.DropPartial = func(context.Context) error { return nil }
+	}
+	c.Repository = cmp.Or(c.Repository, task.StoredImagePrefix+"agent")
 	c.Platform = cmp.Or(c.Platform, "linux/"+goruntime.GOARCH)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 2
 	}
 	c.MaxBytes = cmp.Or(c.MaxBytes, 16<<30)
-	if c.StallAfter <= 0 {
-		c.StallAfter = time.Minute
-	}
-	if c.AnswerWithin <= 0 {
-		c.AnswerWithin = 10 * time.Second
-	}
 	return c
 }
+
+// Direct is a container runtime that can start containers without Docker. direct.Runtime implements it.
+type Direct interface {
+	Layers() *unpackstore.Store
+	RunsUnpacked(ctx context.Context, s task.Shape) (bool, error)
+}
+
+// engineOnly implements Direct for a node on which Docker starts all containers.
+type engineOnly struct{ empty *unpackstore.Store }
+
+func (e engineOnly) Layers() *unpackstore.Store                           { return e.empty }
+func (engineOnly) RunsUnpacked(context.Context, task.Shape) (bool, error) { return false, nil }

@@ -25,7 +25,6 @@ func TestPrivateImagesOfDistribution(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := newEngine(t)
-	e.removeLater(t, host+"/team/app@"+digest)
 	i := e.images(nil)
 	carol := &task.RegistryAuth{Username: "carol", Password: "pw"}
 	ref := host + "/team/app:1"
@@ -72,12 +71,11 @@ func TestRegistriesThatTheEngineTrusts(t *testing.T) {
 	hub := registry.StartDistribution(t, map[string]string{"alice": "pw"})
 	// overTLS returns a name of the registry with that address, and a new image of it.
 	overTLS := func(t *testing.T, address string, config *tls.Config) (host, ref string) {
-		digest, err := registry.PushTo(t.Context(), hub.Host+"/team/app:1", "alice", "pw", unique("over TLS"))
+		_, err := registry.PushTo(t.Context(), hub.Host+"/team/app:1", "alice", "pw", unique("over TLS"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		host = net.JoinHostPort(address, hub.BehindTLS(t, config))
-		e.removeLater(t, host+"/team/app@"+digest)
 		return host, host + "/team/app:1"
 	}
 	runs := func(t *testing.T, ref string) {
@@ -108,8 +106,8 @@ func TestRegistriesThatTheEngineTrusts(t *testing.T) {
 	t.Run("one that only the agent trusts", func(t *testing.T) {
 		host, ref := overTLS(t, secure, ca.Server(t, secure, end))
 		_, err := ask(t, e.images(func(c *images.Config) { c.Insecure = []string{host} }), ref, alice)
-		if want := "the engine of this node does not trust"; err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "later") {
-			t.Errorf("got %v, want %q and no advice to wait", err, want)
+		if err != nil {
+			t.Error(err)
 		}
 	})
 	t.Run("a client certificate in certs.d", func(t *testing.T) {

@@ -4,6 +4,7 @@ package images_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,21 +12,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
 	"ecs/agent/images"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
+	"ecs/agent/runtime/docker"
 	"ecs/internal/task"
 	"ecs/internal/telemetry/measure"
+	"ecs/test/fake/layers"
 	"ecs/test/fake/registry"
 )
 
 // engine is the real engine, and removes the images that the test adds.
 type engine struct {
 	*direct.Runtime
-	client *client.Client
+	client  *client.Client
+	cluster string
 }
 
 func newEngine(t *testing.T) engine {
@@ -37,10 +42,14 @@ func newEngine(t *testing.T) engine {
 	if _, err := c.Ping(t.Context()); err != nil {
 		t.Fatalf("no Docker Engine answers (%v); run: test/scripts/setup/engine.sh up", err)
 	}
-	e := engine{client: c, Runtime: direct.New(direct.Config{
+	e := engine{client: c, cluster: rand.Text(), Runtime: direct.New(direct.Config{
 		Client: c, Cluster: "images-test", Node: "n1", Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard(),
 	})}
-	t.Cleanup(func() { _ = c.Close() })
+	t.Cleanup(func() {
+		if err := errors.Join(docker.RemoveStoredImages(context.Background(), c, e.cluster), c.Close()); err != nil {
+			t.Error(err)
+		}
+	})
 	return e
 }
 
@@ -54,7 +63,7 @@ func (e engine) removeLater(t *testing.T, ref string) {
 }
 
 func (e engine) images(change func(*images.Config)) *images.Images {
-	cfg := images.Config{Store: e, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
+	cfg := images.Config{Store: e, Repository: docker.StoredRepository(e.cluster, "n1"), Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 	if change != nil {
 		change(&cfg)
 	}
@@ -104,7 +113,7 @@ func unique(text string) registry.Image {
 	}
 }
 
-func TestTheEnginePullsWhatTheRegistryAllows(t *testing.T) {
+func TestTheEngineGetsWhatTheRegistryAllows(t *testing.T) {
 	e := newEngine(t)
 	reg, host := fakeRegistry(t)
 	reg.RequireTokens(401)
@@ -119,8 +128,6 @@ func TestTheEnginePullsWhatTheRegistryAllows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.removeLater(t, host+"/team/private@"+digest)
-	e.removeLater(t, host+"/team/public@"+index)
 	i := e.images(func(c *images.Config) { c.Platform = "linux/amd64" })
 	alice := &task.RegistryAuth{Username: "alice", Password: "pw"}
 
@@ -164,29 +171,100 @@ func TestTheEngineRunsNothingByItsID(t *testing.T) {
 	}
 }
 
-func TestTheEnginesPullsThatGoWrong(t *testing.T) {
+// The engine does not read a layer that it has, whoever has brought it.
+func TestTheEngineGivesNoPrivateLayerToAnotherOwner(t *testing.T) {
 	e := newEngine(t)
+	i := e.images(nil)
 	reg, host := fakeRegistry(t)
-	for _, c := range []struct {
-		repo  string
-		fault registry.Fault
-		want  task.Outcome
-		says  string
-	}{
-		{"corrupt", registry.Corrupt, task.ImageInvalid, "corrupt"},
-		{"stalls", registry.StallBlob, task.ImageUnavailable, "no data for 2s"},
-	} {
-		t.Run(c.repo, func(t *testing.T) {
-			if _, err := reg.Push(c.repo, "1", unique(c.repo)); err != nil {
+	private := unique("private")
+	if _, err := reg.Push("private", "1", private); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ask(t, i, host+"/private:1", &task.RegistryAuth{Username: "alice"}); err != nil {
+		t.Fatal(err)
+	}
+
+	// The second registry has the same manifest and configuration, but not the layer.
+	copied, copiedHost := fakeRegistry(t)
+	if _, err := copied.Push("copied", "1", private); err != nil {
+		t.Fatal(err)
+	}
+	copied.Fail("copied", registry.Corrupt, 0)
+	_, err := ask(t, i, copiedHost+"/copied:1", &task.RegistryAuth{Username: "bob"})
+	wantOutcome(t, "a copied manifest", err, task.ImageInvalid)
+
+	// The owner of the layer may use it under any name, but that proves nothing for the others.
+	if _, err := ask(t, i, copiedHost+"/copied:1", &task.RegistryAuth{Username: "alice"}); err != nil {
+		t.Fatal(err)
+	}
+	_, err = ask(t, i, copiedHost+"/copied:1", &task.RegistryAuth{Username: "carol"})
+	wantOutcome(t, "a copied manifest that the owner has run", err, task.ImageInvalid)
+
+	copied.Fail("copied", registry.None, 0)
+	if _, err := ask(t, i, copiedHost+"/copied:1", &task.RegistryAuth{Username: "dave"}); err != nil {
+		t.Errorf("with the layer in the registry: %v", err)
+	}
+}
+
+// A new version of an image downloads only its new layer, also if the engine has pulled the old version itself.
+func TestTheEngineReusesTheOwnersLayers(t *testing.T) {
+	for _, pulledByEngine := range []bool{false, true} {
+		e := newEngine(t)
+		i := e.images(nil)
+		reg, host := fakeRegistry(t)
+		img := unique("base")
+		digest, err := reg.Push("app", "1", img)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if pulledByEngine {
+			e.removeLater(t, host+"/app@"+digest)
+			if err := e.Pull(t.Context(), host+"/app@"+digest, nil, func(int64, int64) {}); err != nil {
 				t.Fatal(err)
 			}
-			reg.Fail(c.repo, c.fault, 0)
-			i := e.images(func(c *images.Config) { c.StallAfter = 2 * time.Second })
-			_, err := ask(t, i, host+"/"+c.repo+":1", nil)
-			wantOutcome(t, c.repo, err, c.want)
-			if err != nil && (!strings.Contains(err.Error(), host) || !strings.Contains(err.Error(), c.says)) {
-				t.Errorf("got %q, want the registry and %q in it", err, c.says)
-			}
-		})
+		}
+		if _, err := ask(t, i, host+"/app:1", nil); err != nil {
+			t.Fatal(err)
+		}
+		img.Layers = [][]byte{layers.Tar(rand.Text(), nil)}
+		if _, err := reg.Push("app", "2", img); err != nil {
+			t.Fatal(err)
+		}
+		got, err := ask(t, i, host+"/app:2", nil)
+		if blobs := reg.Count("GET /v2/app/blobs/"); err != nil || blobs != 4 {
+			t.Fatalf("got %v after %d downloads, want two configurations and two layers", err, blobs)
+		}
+		made, err := e.client.ContainerCreate(t.Context(), &container.Config{Image: got.ID}, nil, nil, nil, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = e.client.ContainerStatPath(t.Context(), made.ID, "/hello")
+		if err := errors.Join(err, e.client.ContainerRemove(t.Context(), made.ID, container.RemoveOptions{})); err != nil {
+			t.Error(err)
+		}
 	}
+}
+
+// The agent uses this call for a registry that only the engine can reach.
+func TestTheEngineResolvesATag(t *testing.T) {
+	e := newEngine(t)
+	reg, host := fakeRegistry(t)
+	reg.RequireTokens(401)
+	reg.AddUser("alice", "pw")
+	reg.Private("app", "alice")
+	digest, err := reg.Push("app", "1", unique("resolved"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	alice := &task.RegistryAuth{Username: "alice", Password: "pw"}
+	if got, err := e.Resolve(t.Context(), host+"/app:1", alice); err != nil || got != digest {
+		t.Errorf("got %s, %v, want %s", got, err, digest)
+	}
+	_, err = e.Resolve(t.Context(), host+"/app:1", &task.RegistryAuth{Username: "alice", Password: "no"})
+	wantOutcome(t, "a wrong password", err, task.ImageDenied)
+	_, err = e.Resolve(t.Context(), host+"/app:2", alice)
+	wantOutcome(t, "a missing tag", err, task.ImageNotFound)
+	reg.Fail("", registry.TooMany, 0)
+	_, err = e.Resolve(t.Context(), host+"/app:1", alice)
+	wantOutcome(t, "a rate limit", err, task.ImageUnavailable)
 }

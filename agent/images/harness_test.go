@@ -4,98 +4,37 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
+	"log"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/internal/telemetry/measure"
+	"ecs/test/fake/imagestore"
 	"ecs/test/fake/registry"
 )
 
-// store is an image store in memory.
+// store is an image store in memory whose calls can be counted and made to fail.
 type store struct {
-	mu     sync.Mutex
-	images map[string]runtime.StoredImage
-	tags   []string
-	pulls  []string
-	asked  []string
-	// onPull, if set, replaces a successful pull.
-	onPull func(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(int64, int64)) error
-	broken error
-	busy   map[string]bool // images that a container uses
-	engine runtime.PullSettings
+	imagestore.Store
+	inspected atomic.Int32
+	broken    error
 }
 
-func newStore() *store { return &store{images: map[string]runtime.StoredImage{}} }
-
-func (s *store) Inspect(_ context.Context, ref string) (runtime.StoredImage, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.asked = append(s.asked, ref)
+func (s *store) Inspect(ctx context.Context, ref string) (runtime.StoredImage, error) {
+	s.inspected.Add(1)
 	if s.broken != nil {
 		return runtime.StoredImage{}, s.broken
 	}
-	img, ok := s.images[ref]
-	if !ok {
-		return runtime.StoredImage{}, runtime.ErrNoImage
-	}
-	return img, nil
-}
-
-func (s *store) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(int64, int64)) error {
-	s.mu.Lock()
-	s.pulls = append(s.pulls, ref)
-	onPull := s.onPull
-	s.mu.Unlock()
-	if onPull != nil {
-		if err := onPull(ctx, ref, auth, progress); err != nil {
-			return err
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.images[ref] = runtime.StoredImage{ID: "sha256:id-of-" + ref, Platform: "linux/amd64"}
-	return nil
-}
-
-func (s *store) Remove(_ context.Context, ref string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.busy[ref] {
-		return runtime.ErrImageInUse
-	}
-	delete(s.images, ref)
-	return nil
-}
-
-func (s *store) List(context.Context) ([]string, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.tags, s.broken
-}
-
-func (s *store) PullSettings(context.Context) (runtime.PullSettings, error) { return s.engine, nil }
-
-func (s *store) Holds(_ context.Context, repository string) (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for ref := range s.images {
-		if strings.HasPrefix(ref, repository+"@") {
-			return true, nil
-		}
-	}
-	return false, s.broken
-}
-
-func (s *store) pulled() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.pulls)
+	return s.Store.Inspect(ctx, ref)
 }
 
 // bench is a registry, an image store and the Images between them.
@@ -105,9 +44,25 @@ type bench struct {
 	close func() // ends the registry
 	store *store
 	log   *bytes.Buffer
-	dial  func(context.Context, string, string) (net.Conn, error) // within synctest
+	dir   string // holds the files of a bubble's Images
+	// dial connects to registries. It is read at each connection, so a test can replace it.
+	dial func(context.Context, string, string) (net.Conn, error)
+	// front, if it is set, gets the registry's requests, and may pass them on to reg.
+	front atomic.Pointer[http.HandlerFunc]
 	*Images
 }
+
+func (b *bench) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if front := b.front.Load(); front != nil {
+		(*front)(w, req)
+	} else {
+		b.reg.ServeHTTP(w, req)
+	}
+}
+
+func (b *bench) intercept(front http.HandlerFunc) { b.front.Store(&front) }
+
+func isBlob(req *http.Request) bool { return strings.Contains(req.URL.Path, "/blobs/") }
 
 const secret = "hunter2-s3cret"
 
@@ -120,33 +75,43 @@ var (
 // newBench starts a registry on a loopback port. change may modify the configuration.
 func newBench(t *testing.T, change func(*Config)) *bench {
 	t.Helper()
-	reg := registry.New()
-	reg.AddUser("alice", secret)
-	reg.AddUser("bob", "bobs-own")
-	server, err := reg.Listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := &bench{reg: reg, host: server.Host(), store: newStore(), log: &bytes.Buffer{}}
+	b := &bench{reg: registry.New(), store: new(store), log: &bytes.Buffer{}}
+	b.reg.AddUser("alice", secret)
+	b.reg.AddUser("bob", "bobs-own")
+	server := httptest.NewUnstartedServer(b)
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.Start()
+	b.host = server.Listener.Addr().String()
 	b.close = sync.OnceFunc(func() {
-		if err := server.Close(); err != nil {
-			t.Error(err)
-		}
+		server.CloseClientConnections()
+		server.Close()
 	})
 	t.Cleanup(b.close)
+	b.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if !strings.HasPrefix(address, "127.0.0.1:") && !strings.HasPrefix(address, "0.0.0.0:") {
+			return nil, &net.DNSError{Name: address, IsNotFound: true}
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
 	b.Images = b.images(t, change)
 	return b
 }
 
+// images returns a new Images, as after a restart of the agent.
 func (b *bench) images(t *testing.T, change func(*Config)) *Images {
 	cfg := Config{
 		Store: b.store, Platform: "linux/amd64", Metrics: measure.Discard(),
 		Log: slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return b.dial(ctx, network, address)
+		},
 	}
 	if change != nil {
 		change(&cfg)
 	}
-	return New(cfg)
+	i := New(cfg)
+	t.Cleanup(i.close)
+	return i
 }
 
 func (b *bench) push(t *testing.T, repo, tag string) (digest string) {
@@ -160,7 +125,7 @@ func (b *bench) push(t *testing.T, repo, tag string) (digest string) {
 
 func (b *bench) ensure(t *testing.T, owner, ref string, auth *task.RegistryAuth) (runtime.Image, error) {
 	t.Helper()
-	return b.Ensure(t.Context(), Request{Ref: ref, Owner: owner, Auth: auth})
+	return b.Ensure(t.Context(), Request{Ref: ref, Owner: owner, Auth: auth, Task: "t"})
 }
 
 // mustEnsure expects the image with that digest.
@@ -193,14 +158,11 @@ func wantFailure(t *testing.T, err error, want task.Outcome, says ...string) {
 	}
 }
 
-// awaitChecks waits until the registry has received n checks.
-func (b *bench) awaitChecks(t *testing.T, n int) {
+// wantBlame expects the failure image_unavailable with that blame.
+func wantBlame(t *testing.T, err error, want task.Blame, says ...string) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); b.reg.Count("HEAD ") < n; {
-		if time.Now().After(deadline) {
-			t.Errorf("got %d checks in 10 s, want %d", b.reg.Count("HEAD "), n)
-			return
-		}
-		time.Sleep(time.Millisecond)
+	wantFailure(t, err, task.ImageUnavailable, says...)
+	if f, ok := errors.AsType[*runtime.Failure](err); ok && f.Blame != want {
+		t.Errorf("got the blame %q for %v, want %q", f.Blame, err, want)
 	}
 }

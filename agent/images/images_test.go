@@ -1,11 +1,8 @@
 package images
 
 import (
-	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"ecs/agent/runtime"
@@ -14,14 +11,14 @@ import (
 
 func TestALocalImageNeedsNoRegistry(t *testing.T) {
 	b := newBench(t, nil)
-	b.store.images["docker.io/library/mine:1"] = runtime.StoredImage{ID: "sha256:abc", Platform: "linux/amd64"}
+	b.store.Put("docker.io/library/mine:1", runtime.StoredImage{ID: "sha256:abc", Platform: "linux/amd64"})
 	for _, ref := range []string{"mine:1", "docker.io/library/mine:1", "library/mine:1"} {
 		b.mustEnsure(t, "anybody", ref, nil, "sha256:abc")
 	}
 	if n := len(b.reg.Requests()); n != 0 {
 		t.Errorf("got %d registry requests, want none", n)
 	}
-	if n := len(b.store.asked); n != 3 {
+	if n := b.store.inspected.Load(); n != 3 {
 		t.Errorf("got %d engine calls for three tasks, want one each", n)
 	}
 }
@@ -29,9 +26,9 @@ func TestALocalImageNeedsNoRegistry(t *testing.T) {
 func TestALocalImageThatIsGoneIsNoticedAtOnce(t *testing.T) {
 	b := newBench(t, nil)
 	ref := b.host + "/mine:1"
-	b.store.images[ref] = runtime.StoredImage{ID: "sha256:abc"}
+	b.store.Put(ref, runtime.StoredImage{ID: "sha256:abc"})
 	b.mustEnsure(t, "o", ref, nil, "sha256:abc")
-	delete(b.store.images, ref)
+	b.store.Prune()
 	_, err := b.ensure(t, "o", ref, nil)
 	wantFailure(t, err, task.ImageNotFound)
 }
@@ -39,12 +36,12 @@ func TestALocalImageThatIsGoneIsNoticedAtOnce(t *testing.T) {
 func TestDenyLocalAsksTheRegistry(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.DenyLocal = true })
 	ref := b.host + "/mine:1"
-	b.store.images[ref] = runtime.StoredImage{ID: "sha256:abc"}
+	b.store.Put(ref, runtime.StoredImage{ID: "sha256:abc"})
 	_, err := b.ensure(t, "o", ref, nil)
 	wantFailure(t, err, task.ImageNotFound, ref, b.host)
 }
 
-// An image that the agent pulled for one caller has no tag, so it is not local, even for
+// An image that the agent pulled for one caller has no tag that a task can name, so it is not local, even for
 // an agent that does not know about the pull.
 func TestAPulledImageIsCheckedForEveryCaller(t *testing.T) {
 	b := newBench(t, nil)
@@ -69,8 +66,8 @@ func TestAPublicImageIsPulledOnceByDigest(t *testing.T) {
 	if got := b.reg.Requests()[before:]; len(got) != 0 {
 		t.Errorf("got requests %v for the second task, want none", got)
 	}
-	if want := []string{b.host + "/team/app@" + digest}; !slices.Equal(b.store.pulls, want) {
-		t.Errorf("got pulls %v, want %v", b.store.pulls, want)
+	if names := b.store.Names(); len(names) != 1 || !task.IsStoredImage(names[0]) {
+		t.Errorf("got the images %v, want one under an internal tag", names)
 	}
 }
 
@@ -111,7 +108,7 @@ func TestMissingAndHiddenImages(t *testing.T) {
 			ref := b.host + "/" + c.ref
 			_, err := b.ensure(t, "o", ref, c.auth)
 			wantFailure(t, err, c.want, c.says, ref, b.host)
-			if b.store.pulled() != 0 {
+			if b.store.Loads() != 0 {
 				t.Error("got a pull without permission")
 			}
 			if strings.Contains(b.log.String(), secret) {
@@ -140,119 +137,14 @@ func TestAPrivateImageOfOneCallerIsNotAnothers(t *testing.T) {
 		wantFailure(t, err, task.ImageNotFound)
 	}
 	// Another owner with alice's password needs a check too.
-	before := b.reg.Count("HEAD /v2/team/secret/manifests/")
+	before := b.reg.Count("GET /token")
 	b.mustEnsure(t, "c", tag, alice, digest)
-	if got := b.reg.Count("HEAD /v2/team/secret/manifests/") - before; got != 1 {
-		t.Errorf("got %d checks for another owner, want 1", got)
+	if got := b.reg.Count("GET /token") - before; got != 1 {
+		t.Errorf("got %d logins for another owner, want 1", got)
 	}
-	if b.store.pulled() != 1 {
-		t.Errorf("got %d pulls, want 1", b.store.pulled())
+	if b.store.Loads() != 1 {
+		t.Errorf("got %d pulls, want 1", b.store.Loads())
 	}
-}
-
-func TestTasksAtOnceShareCheckAndPull(t *testing.T) {
-	b := newBench(t, nil)
-	digest := b.push(t, "team/app", "1")
-	ref := b.host + "/team/app:1"
-	held := make(chan struct{})
-	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error { <-held; return nil }
-	const owners, each = 5, 100
-	var all sync.WaitGroup
-	for n := range owners * each {
-		all.Go(func() { b.mustEnsure(t, fmt.Sprint("owner", n%owners), ref, nil, digest) })
-	}
-	b.awaitChecks(t, owners)
-	close(held)
-	all.Wait()
-	if got := b.reg.Count("HEAD "); got != owners {
-		t.Errorf("got %d checks, want one for each of %d owners", got, owners)
-	}
-	if b.store.pulled() != 1 {
-		t.Errorf("got %d pulls, want 1", b.store.pulled())
-	}
-}
-
-func TestACallersPullFailureIsHisOwn(t *testing.T) {
-	b := newBench(t, nil)
-	digest := b.push(t, "team/app", "1")
-	ref := b.host + "/team/app:1"
-	entered, release := make(chan struct{}), make(chan struct{})
-	b.store.onPull = func(_ context.Context, _ string, auth *task.RegistryAuth, _ func(int64, int64)) error {
-		if auth.Username != "alice" {
-			return nil
-		}
-		close(entered)
-		<-release
-		return &runtime.Failure{Outcome: task.ImageDenied, Reason: "alice owes money"}
-	}
-	var all sync.WaitGroup
-	all.Go(func() {
-		_, err := b.ensure(t, "a", ref, alice)
-		wantFailure(t, err, task.ImageDenied, "registry_auth")
-		if !strings.Contains(err.Error(), "alice owes money") {
-			t.Errorf("got %v, want what the engine said in it", err)
-		}
-	})
-	<-entered
-	all.Go(func() { b.mustEnsure(t, "b", ref, bob, digest) })
-	b.awaitChecks(t, 2)
-	close(release)
-	all.Wait()
-}
-
-func TestPullsAreFewAtOnce(t *testing.T) {
-	b := newBench(t, nil)
-	var mu sync.Mutex
-	now, most := 0, 0
-	two, release := make(chan struct{}), make(chan struct{})
-	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error {
-		mu.Lock()
-		if now++; now == 2 && most < 2 {
-			close(two)
-		}
-		most = max(most, now)
-		mu.Unlock()
-		<-release
-		mu.Lock()
-		now--
-		mu.Unlock()
-		return nil
-	}
-	var all sync.WaitGroup
-	for n := range 10 {
-		digest := b.push(t, fmt.Sprint("app", n), "1")
-		all.Go(func() { b.mustEnsure(t, "o", fmt.Sprintf("%s/app%d:1", b.host, n), nil, digest) })
-	}
-	<-two
-	b.awaitChecks(t, 10) // all callers want to pull now
-	close(release)
-	all.Wait()
-	if most != 2 {
-		t.Errorf("got %d pulls at once, want 2", most)
-	}
-}
-
-// Slow pulls of one owner do not delay the others.
-func TestEachOwnerHasPullsOfItsOwn(t *testing.T) {
-	b := newBench(t, nil)
-	slow, release := make(chan struct{}, 2), make(chan struct{})
-	b.store.onPull = func(_ context.Context, ref string, _ *task.RegistryAuth, _ func(int64, int64)) error {
-		if strings.Contains(ref, "/slow") {
-			slow <- struct{}{}
-			<-release
-		}
-		return nil
-	}
-	var all sync.WaitGroup
-	for n := range 3 {
-		digest := b.push(t, fmt.Sprint("slow", n), "1")
-		all.Go(func() { b.mustEnsure(t, "ann", fmt.Sprintf("%s/slow%d:1", b.host, n), nil, digest) })
-	}
-	<-slow
-	<-slow
-	b.mustEnsure(t, "bob", b.host+"/quick:1", nil, b.push(t, "quick", "1"))
-	close(release)
-	all.Wait()
 }
 
 func TestAnImageThatVanishesIsPulledAgain(t *testing.T) {
@@ -260,10 +152,10 @@ func TestAnImageThatVanishesIsPulledAgain(t *testing.T) {
 	digest := b.push(t, "team/app", "1")
 	ref := b.host + "/team/app:1"
 	b.mustEnsure(t, "o", ref, nil, digest)
-	delete(b.store.images, b.host+"/team/app@"+digest)
+	b.store.Prune()
 	b.mustEnsure(t, "o", ref, nil, digest)
-	if b.store.pulled() != 2 {
-		t.Errorf("got %d pulls, want 2", b.store.pulled())
+	if b.store.Loads() != 2 {
+		t.Errorf("got %d pulls, want 2", b.store.Loads())
 	}
 }
 
@@ -278,7 +170,7 @@ func TestShortNamesGoToTheDefaultRegistry(t *testing.T) {
 	_, err := b.ensure(t, "o", "missing:latest", nil)
 	wantFailure(t, err, task.ImageNotFound, b.host, "missing:latest")
 	// An image that was built on the machine under a short name is local too.
-	b.store.images["docker.io/library/built:1"] = runtime.StoredImage{ID: "sha256:b"}
+	b.store.Put("docker.io/library/built:1", runtime.StoredImage{ID: "sha256:b"})
 	b.mustEnsure(t, "o", "built:1", nil, "sha256:b")
 }
 
@@ -286,7 +178,9 @@ func TestPresentNamesWhatTasksMayWrite(t *testing.T) {
 	b := newBench(t, nil)
 	digest := b.push(t, "team/app", "1")
 	b.mustEnsure(t, "o", b.host+"/team/app:1", nil, digest)
-	b.store.tags = []string{"mine:1", "<none>:<none>", "quay.io/x/y:2"}
+	for _, tag := range []string{"mine:1", "<none>:<none>", "quay.io/x/y:2"} {
+		b.store.Put(tag, runtime.StoredImage{})
+	}
 	got := b.Present(t.Context())
 	for _, want := range []string{"mine:1", "docker.io/library/mine:1", "quay.io/x/y:2", b.host + "/team/app:1"} {
 		if !slices.Contains(got, want) {

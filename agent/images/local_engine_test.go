@@ -218,7 +218,6 @@ func TestTheDigestOfAnImageOpensNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.removeLater(t, host+"/team/private@"+digest)
 	i := e.images(nil)
 	if _, err := ask(t, i, host+"/team/private:1", nil); err != nil {
 		t.Fatal(err)

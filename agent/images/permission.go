@@ -2,130 +2,209 @@ package images
 
 import (
 	"context"
-	"crypto/hmac"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"time"
 
-	"ecs/agent/runtime"
-	"ecs/agent/runtime/unpackstore"
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"ecs/agent/images/cache"
+	"ecs/agent/images/fetch"
+	"ecs/internal/outage"
+	"ecs/internal/registry"
 	"ecs/internal/task"
 )
 
-// permissionKey is the key under which a registry's permission to use an image is cached. Its field caller is a hash of
-// the task's owner and the registry credentials. So two owners never share a permission, and a request without a
-// password can't use a permission that was granted with one.
-type permissionKey struct {
-	ref    string // ref is the full image reference, including the registry's host.
-	caller string
-}
+const (
+	// Fresh is how long the agent remembers that a registry has allowed access to an image. After that, the agent asks
+	// the registry again.
+	Fresh = time.Minute
+	// Stale is how long a registry's last permission to use an image stays valid while the registry is unreachable.
+	Stale = time.Hour
+	// staleStep is how long the agent waits before it asks an unreachable registry about an image again. Until then,
+	// the agent relies on the registry's last response.
+	staleStep = 15 * time.Second
 
-// permission records that a registry has allowed the use of an image. digest is the digest to which the image's name
-// (such as "alpine:3") resolved at that time.
+	// confirmWithin is the timeout for checking whether a registry or the control nodes are reachable. confirmedFor is
+	// how long a registry counts as reachable after it has responded.
+	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
+
+	// After more than freeRefusals refusals of an image in quick succession, the agent repeats the refusal for refusedFor
+	// without asking the registry. A person who pushes a missing image and tries again thus succeeds at once, while a
+	// batch does not flood the registry.
+	freeRefusals, refusedFor = 8, 20 * time.Second
+)
+
+// permissionKey identifies what a registry is asked: whether a caller (see registries.caller) may pull an image. ref is
+// the full reference, including the registry.
+type permissionKey struct{ ref, caller string }
+
+// permission is a registry's last response for a permissionKey.
 type permission struct {
-	digest  string
-	checked time.Time // The registry responded at this time.
-	until   time.Time // After this time, the registry is asked again.
+	// digest is the digest to which the reference pointed. It is empty if the registry has refused.
+	digest string
+	// refusal is the registry's refusal, or nil. refusals counts how many have come in quick succession.
+	refusal  error
+	refusals int
+	// checked is the time of the response. Before until, the registry is not asked again.
+	checked, until time.Time
 }
 
-func (p permission) fresh(now time.Time) bool { return now.Before(p.until) }
-
-// The type callers computes the field caller of a permissionKey, by hashing a task's owner and registry credentials.
-// The hash uses a random key, so it does not reveal the credentials.
-type callers struct{ key []byte }
-
-func newCallers() callers {
-	key := make([]byte, 32)
-	rand.Read(key) // rand.Read never returns an error.
-	return callers{key: key}
+// permissions asks registries whether a caller may pull an image, and remembers their responses. Its methods are safe
+// for concurrent use.
+type permissions struct {
+	cfg        Config
+	registries *registries
+	catalog    *cache.Catalog
+	known      *lru.Cache[permissionKey, permission]
+	checks     fetch.Calls[checkKey, string]
 }
 
-func (c callers) name(q Request) string {
-	mac := hmac.New(sha256.New, c.key)
-	parts := []string{q.Owner}
-	if !anonymous(q.Auth) {
-		parts = append(parts, q.Auth.Username, q.Auth.Password)
+// checkKey identifies a request to a registry that several tasks can share.
+type checkKey struct {
+	permissionKey
+	// alone is unique for a request that must not be shared.
+	alone *Request
+}
+
+func (p *permissions) keyOf(ref reference, q Request) permissionKey {
+	return permissionKey{ref: ref.String(), caller: p.registries.caller(q)}
+}
+
+// isFresh reports whether permit would succeed without asking the registry.
+func (p *permissions) isFresh(ref reference, q Request) bool {
+	last, _ := p.known.Get(p.keyOf(ref, q))
+	return last.refusal == nil && time.Now().Before(last.until)
+}
+
+func (p *permissions) forget(ref reference, q Request) { p.known.Remove(p.keyOf(ref, q)) }
+
+// permit returns the digest of the image that the request may run, following its pull policy. Concurrent calls share
+// one request to the registry.
+func (p *permissions) permit(ctx context.Context, ref reference, q Request) (digest string, _ error) {
+	key := checkKey{permissionKey: p.keyOf(ref, q)}
+	last, _ := p.known.Get(key.permissionKey)
+	always := q.Pull == task.PullAlways
+	if time.Now().Before(last.until) && (!always || last.refusal != nil) {
+		return last.digest, last.refusal
 	}
-	for _, part := range parts {
-		// The length prefix distinguishes ("ab", "c") from ("a", "bc").
-		mac.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part))))
-		mac.Write([]byte(part))
+	if always {
+		// A request that is in flight may have begun before the newest image was pushed.
+		key.alone = &q
 	}
-	return string(mac.Sum(nil))
-}
 
-// anonymous reports whether there are no credentials. A username without a password does not count as credentials, and
-// is not sent to registries.
-func anonymous(a *task.RegistryAuth) bool {
-	return a == nil || a.Username == "" || a.Password == ""
-}
-
-func (i *Images) keyOf(ref reference, q Request) permissionKey {
-	return permissionKey{ref: ref.remote.Name(), caller: i.callers.name(q)}
-}
-
-// permit finds out whether the registry allows the use of the image ref with the credentials auth. It asks the registry
-// unless the response that is cached under key is still fresh. Concurrent calls with the same key share one request to
-// the registry.
-func (i *Images) permit(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
-	return i.checks.do(ctx, key, func(ctx context.Context, _ func()) (permission, error) {
-		if p, ok := i.allowed.Get(key); ok && p.fresh(time.Now()) {
-			return p, nil
+	// A task need not wait for retries if the last response can bridge an outage.
+	bridged := !always && p.canBridge(ref, last)
+	waiter := fetch.Waiter{Patience: q.waiter().Patience}
+	if bridged {
+		waiter.Patience = fetch.Brief
+	}
+	digest, err := p.checks.Do(ctx, key, waiter, func(ctx context.Context, _ *fetch.Job) (string, error) {
+		if newer, _ := p.known.Get(key.permissionKey); !always && time.Now().Before(newer.until) {
+			return newer.digest, newer.refusal // Another check has just ended.
 		}
-		p, err := i.check(ctx, ref, key, auth)
-		if outcome(err) == task.ImageUnavailable && ctx.Err() == nil {
-			return i.lastAnswer(ctx, ref, key, err)
-		}
-		return p, err
+		return p.check(ctx, ref, q, !bridged)
+	})
+	if !bridged || outcome(err) != task.ImageUnavailable {
+		return digest, err
+	}
+	if newer, _ := p.known.Get(key.permissionKey); newer.checked.Equal(last.checked) && !newer.until.After(last.until) {
+		p.cfg.Log.Warn("registry can't be reached, using its last response", "image", ref.asked, "registry", ref.registry,
+			"age", time.Since(last.checked).Round(time.Second), "err", err)
+		p.cfg.Metrics.IncrCounter([]string{"images", "stale"}, 1)
+		last.until = time.Now().Add(staleStep)
+		p.known.Add(key.permissionKey, last)
+	}
+	return last.digest, nil
+}
+
+// canBridge reports whether a permission may be used while the registry is unreachable. It must be younger than Stale,
+// and its image must be on the node.
+func (p *permissions) canBridge(ref reference, last permission) bool {
+	if last.digest == "" || time.Since(last.checked) >= Stale {
+		return false
+	}
+	return p.catalog.Has(func(repository, digest string) bool {
+		return repository == ref.repository() && digest == last.digest
 	})
 }
 
-// check asks the registry whether the credentials may pull the image, and for the image's digest. It caches the
-// response.
-func (i *Images) check(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
+// check asks the registry for the digest of a reference, and remembers the response. retry is as in
+// registry.Repository.Resolve.
+func (p *permissions) check(ctx context.Context, ref reference, q Request, retry bool) (digest string, _ error) {
 	began := time.Now()
-	digest, err := i.resolve(ctx, ref, auth)
-	i.cfg.measure(metricCheck, began, err)
-	if refused := outcome(err); refused == task.ImageDenied || refused == task.ImageNotFound {
-		i.allowed.Remove(key)
+	digest, err := p.resolve(ctx, ref, q, retry)
+	p.cfg.Metrics.MeasureSince([]string{"images", "check_ms"}, began)
+	key, now := p.keyOf(ref, q), time.Now()
+	if err == nil {
+		p.known.Add(key, permission{digest: digest, checked: now, until: now.Add(Fresh)})
+		return digest, nil
 	}
+	p.cfg.Metrics.IncrCounter([]string{"images", "check_errors"}, 1)
+	if refused := outcome(err); refused == "" || refused == task.ImageUnavailable {
+		return "", err
+	}
+	next := permission{refusal: err, refusals: 1, checked: now}
+	if last, _ := p.known.Get(key); now.Sub(last.checked) < 2*refusedFor {
+		next.refusals += last.refusals
+	}
+	if next.refusals > freeRefusals {
+		next.until = now.Add(refusedFor)
+	}
+	if errors.Is(err, errEngineLogin) {
+		next.until = now.Add(Fresh)
+	}
+	p.known.Add(key, next)
+	return "", err
+}
+
+// errEngineLogin marks credentials that a registry has refused to the engine. The engine would repeat the login for
+// each request, whereas package registry pauses by itself.
+var errEngineLogin = errors.New("the engine's login has failed")
+
+func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (digest string, _ error) {
+	target, err := p.registries.target(ctx, ref, q)
 	if err != nil {
-		return permission{}, err
+		return "", err
 	}
-	now := time.Now()
-	p := permission{digest: digest, checked: now, until: now.Add(Fresh)}
-	i.allowed.Add(key, p)
-	return p, nil
+	if len(target.Endpoints) > 0 {
+		return p.registries.client.Open(target).Resolve(ctx, retry)
+	}
+	watched := outage.Begin(ctx, outage.SilentFor, target.Silent)
+	defer watched.End()
+	digest, err = p.cfg.Store.Resolve(ctx, ref.String(), usableAuth(q.Auth))
+	err = fetch.Reword(target, err)
+	if outcome(err) == task.ImageDenied {
+		err = errors.Join(err, errEngineLogin)
+	}
+	return digest, err
 }
 
-// lastAnswer falls back on a cached permission when the registry can't be reached. It returns that permission if the
-// registry granted it less than Stale ago and the image is already on the node. Otherwise it returns its parameter
-// unreachable, which is the error of the failed request to the registry.
-func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
-	now := time.Now()
-	p, ok := i.allowed.Peek(key)
-	if !ok || now.Sub(p.checked) >= Stale {
-		return permission{}, unreachable
+// responds reports whether the image's registry is reachable right now. Call it only after permit has succeeded.
+func (p *permissions) responds(ctx context.Context, ref reference, q Request) bool {
+	key := p.keyOf(ref, q)
+	last, _ := p.known.Peek(key)
+	// permit has just tried to renew a response that is older than Fresh, so that try must have failed.
+	if age := time.Since(last.checked); age < confirmedFor || age > Fresh {
+		return age < confirmedFor
 	}
-	name := ref.at(p.digest)
-	hasName := func(image unpackstore.Image) bool { return image.Name == name }
-	if _, missing := i.cfg.Store.Inspect(ctx, name); missing != nil && !i.unpacked.has(hasName) {
-		return permission{}, unreachable
-	}
-	i.cfg.Log.Warn("registry can't be reached, using its last response", "image", ref.asked, "registry", ref.registry(),
-		"age", now.Sub(p.checked).Round(time.Second), "err", unreachable)
-	i.cfg.Metrics.IncrCounter(metricStale, 1)
-	p.until = now.Add(staleStep)
-	i.allowed.Add(key, p)
-	return p, nil
+	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+	defer cancel()
+	_, err := p.checks.Do(ctx, checkKey{permissionKey: key}, fetch.Waiter{}, func(ctx context.Context, _ *fetch.Job) (string, error) {
+		return p.check(ctx, ref, q, false)
+	})
+	return err == nil
 }
 
-// outcome returns the outcome of a *runtime.Failure, or "" for any other error.
+// close ends the requests that no task waits for, and closes the idle connections.
+func (p *permissions) close() {
+	p.checks.Close()
+	p.registries.client.Close()
+}
+
+// outcome returns the outcome of a *registry.Error, or "" for any other error.
 func outcome(err error) task.Outcome {
-	if f, ok := errors.AsType[*runtime.Failure](err); ok {
-		return f.Outcome
+	if e, ok := errors.AsType[*registry.Error](err); ok {
+		return e.Outcome
 	}
 	return ""
 }

@@ -44,12 +44,12 @@ func TestAlwaysTakesTheRegistrysPresentAnswerAndNothingElse(t *testing.T) {
 		b.wantWith(t, "after a push", task.PullAlways, ref, nil, second)
 		b.wantWith(t, "the next task without the policy", "", ref, nil, second)
 
-		b.store.images[ref] = runtime.StoredImage{ID: "sha256:local"}
+		b.store.Put(ref, runtime.StoredImage{ID: "sha256:local"})
 		time.Sleep(localRecheck)
 		b.wantWith(t, "a local image without the policy", "", ref, nil, "sha256:local")
 		b.wantWith(t, "beside a local image", task.PullAlways, ref, nil, second)
-		if b.store.pulled() != 2 {
-			t.Errorf("got the pulls %v, want one for each image", b.store.pulls)
+		if b.store.Loads() != 2 {
+			t.Errorf("got the pulls %v, want one for each image", b.store.Names())
 		}
 
 		b.reg.RequireTokens(401)
@@ -69,15 +69,14 @@ func TestNeverRunsWhatTheNodeHasAndPullsNothing(t *testing.T) {
 		ref, first := b.host+"/team/app:1", b.push(t, "team/app", "1")
 		_, err := b.with(t, task.PullNever, ref, nil)
 		wantFailure(t, err, task.ImageNotFound, "the pull policy is never", ref)
-		b.store.images["docker.io/library/mine:1"] = runtime.StoredImage{ID: "sha256:local"}
+		b.store.Put("docker.io/library/mine:1", runtime.StoredImage{ID: "sha256:local"})
 		b.wantWith(t, "a local image", task.PullNever, "mine:1", nil, "sha256:local")
 		if got := b.reg.Requests(); len(got) != 0 {
 			t.Errorf("the registry got %v, want nothing", got)
 		}
 
 		b.wantWith(t, "the pull", "", ref, nil, first)
-		b.Images = b.images(t, func(c *Config) { c.Insecure = []string{b.host} })
-		b.hosts.dial = b.dial
+		b.restart(t)
 		b.wantWith(t, "after a restart", task.PullNever, ref, nil, first)
 		b.wantWith(t, "by digest", task.PullNever, b.host+"/team/app@"+first, nil, first)
 
@@ -88,8 +87,8 @@ func TestNeverRunsWhatTheNodeHasAndPullsNothing(t *testing.T) {
 		b.pushAgain(t)
 		time.Sleep(Fresh)
 		b.wantWith(t, "after the tag has moved", task.PullNever, ref, nil, first)
-		if b.store.pulled() != 1 {
-			t.Errorf("got the pulls %v, want only the first", b.store.pulls)
+		if b.store.Loads() != 1 {
+			t.Errorf("got the pulls %v, want only the first", b.store.Names())
 		}
 	})
 }

@@ -4,155 +4,148 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"io"
+	"slices"
+	"strings"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"ecs/agent/images/fetch"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
+	"ecs/internal/registry"
 	"ecs/internal/task"
 )
 
-// These errors are the reasons for which pullOnce cancels a pull.
-var (
-	errStalled  = errors.New("no data received")
-	errTooLarge = errors.New("the layers are too large")
+const (
+	// maxUnpacked limits the total unpacked size of the layers of one download, in bytes.
+	maxUnpacked = 64 << 30
+	// leastGrowth is the factor by which a layer is expected to grow when it is unpacked. It is an estimate, because a
+	// registry does not report unpacked sizes.
+	leastGrowth = 2
+	// unusableFor is how long the agent remembers that the image with a digest can't be run. If a new push can repair the
+	// registry's copy, or the registry has refused the download, the agent remembers that only for refusedFor.
+	unusableFor = time.Hour
 )
 
-// pulled is the result of an image pull that several requests may have shared.
-type pulled struct {
-	image runtime.StoredImage
-	by    string // by identifies the task owner and the registry credentials that the pull used.
+// puller downloads images from registries, and remembers those that it could not use. Each further try would count as
+// a pull at the registry. Its methods are safe for concurrent use.
+type puller struct {
+	cfg        Config
+	registries *registries
+	fetcher    *fetch.Fetcher
+	unusable   *lru.Cache[unusableKey, refusal]
 }
 
-// pull downloads an image by its digest. Concurrent requests for the same download (see downloadKey) share one pull.
-//
-// The argument caller identifies the task's owner together with the task's registry credentials. pull does not check
-// whether they give access to the image, so that must be checked first.
-func (i *Images) pull(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.StoredImage, error) {
-	engine, err := i.cfg.Store.PullSettings(ctx)
+// unusableKey identifies a download. It includes the engine's version if the engine gets the image, because a newer
+// engine may accept it.
+type unusableKey struct{ name, caller, engine string }
+
+// refusal is the error of a download, which is repeated to later requests before the time until.
+type refusal struct {
+	err   error
+	until time.Time
+}
+
+// pull downloads the image with a digest. The registry must already have confirmed that the request may use it.
+func (p *puller) pull(ctx context.Context, ref reference, digest string, q Request, order fetch.Order) (
+	runtime.StoredImage, error) {
+	engine, err := p.cfg.Store.PullSettings(ctx)
 	if err != nil {
 		return runtime.StoredImage{}, err
 	}
-	q.unpacked = q.unpacked && !onlyEngineReaches(engine, ref.registry())
-	key, fetch := q.download(ref.at(digest)), i.fetch
-	if key.unpacked {
-		fetch = directPuller{i}.fetch
+	order.Caller = p.registries.caller(q)
+	key := unusableKey{name: order.Name, caller: order.Caller}
+	if !order.Unpacked {
+		key.engine = "Docker " + engine.Version
 	}
-	defer i.meters.watch(key, q.Progress)()
-	for {
-		p, err := i.pulls.do(ctx, key, func(ctx context.Context, persist func()) (pulled, error) {
-			stored, err := fetch(ctx, ref, digest, q, persist)
-			return pulled{image: stored, by: caller}, err
-		})
-		// This request may have joined a pull that another request started with other credentials. If that pull failed,
-		// the credentials may be the reason, so try again. A corrupt image is not retried, because it would fail with
-		// any credentials.
-		if err == nil || p.by == caller || ctx.Err() != nil || outcome(err) == task.ImageInvalid {
-			return p.image, err
-		}
+	if last, _ := p.unusable.Get(key); time.Now().Before(last.until) {
+		return runtime.StoredImage{}, last.err
 	}
-}
-
-// fetch makes the container engine pull an image.
-//
-// A pull is normally cancelled when nobody waits for it any more. The callback persist turns that off. fetch calls it
-// when the download begins, so a pull that has started can finish, but one that is still queued is dropped.
-func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Request, persist func()) (runtime.StoredImage, error) {
-	name := ref.at(digest)
-	if stored, err := i.cfg.Store.Inspect(ctx, name); !errors.Is(err, runtime.ErrNoImage) {
-		return stored, err // An earlier pull has just finished, or the engine has failed.
-	}
-	// Check the manifest before the pull, to prove that the registry really has the image. Otherwise a caller's own
-	// registry could report the digest of someone else's image, and the engine would reuse its local copy.
-	//
-	// Skip the check for Docker Hub, which counts each GET of a manifest against its pull limit. Skipping is safe,
-	// because Docker Hub and the operator's mirrors are trusted. A manifest from Docker Hub is read only to explain a
-	// failed pull.
-	metered := ref.registry() == dockerHub
-	if !metered {
-		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {
-			return runtime.StoredImage{}, err
-		}
-	}
-	end, err := i.turns.take(ctx, q.Owner)
+	target, err := p.registries.target(ctx, ref, q)
 	if err != nil {
 		return runtime.StoredImage{}, err
 	}
-	defer end()
-	persist()
-	defer i.pulled.begin(name, q.Owner)()
-	began := time.Now()
-	corrupt := 0
-	err = retry(ctx, func() (again bool, err error) {
-		err = i.downloads.run(ctx, q, fixed(0), func(ctx context.Context, expect func(total, written int64)) error {
-			return i.pullOnce(ctx, ref, name, q.Auth, expect)
-		})
-		if errors.Is(err, errTooLarge) {
-			return false, tooLarge(ref, i.cfg.MaxBytes)
-		}
-		switch outcome(err) {
-		case task.ImageUnavailable:
-			return !errors.Is(err, errStalled), err
-		case task.ImageInvalid:
-			if metered && corrupt == 0 {
-				if why := i.checkManifest(ctx, ref, digest, q.Auth); outcome(why) == task.ImageInvalid {
-					return false, why
-				}
+
+	var image runtime.StoredImage
+	if len(target.Endpoints) == 0 {
+		pull := fetch.EnginePull{Target: target, Auth: usableAuth(q.Auth), MaxBytes: p.cfg.MaxBytes}
+		image, err = p.fetcher.PullByEngine(ctx, order, pull)
+	} else {
+		image, err = p.fetcher.Fetch(ctx, order, func(ctx context.Context, again bool) (fetch.Recipe, error) {
+			from := p.registries.client.Open(target)
+			if again {
+				from = from.WithoutMirrors()
 			}
-			corrupt++ // The data may have been corrupted in transit, so the pull is retried once.
-			return corrupt == 1, err
-		}
-		return false, err
-	})
-	i.cfg.measure(metricPull, began, err)
-	if err != nil {
-		return runtime.StoredImage{}, err
+			found, err := from.Image(ctx, digest, p.cfg.Platform, p.cfg.MaxBytes)
+			if err == nil && !order.Unpacked && engine.NoZstd && slices.ContainsFunc(found.Layers, hasZstd) {
+				err = needsZstd(ref, engine.Version)
+			}
+			return recipeOf(from, found, digest), err
+		})
 	}
-	i.cfg.Log.Info("image pulled", "image", ref.asked, "digest", digest, "took", time.Since(began).Round(time.Millisecond))
-	stored, err := i.cfg.Store.Inspect(ctx, name)
-	if err != nil {
-		return runtime.StoredImage{}, fmt.Errorf("find %s after its pull: %w", name, err)
-	}
-	i.damage.Fetched(stored.ID, name, digest, began)
-	i.pulled.touch(name, stored)
-	return stored, nil
+	err = explainDownload(target, err)
+	p.remember(key, err)
+	return image, err
 }
 
-// pullOnce tries once to pull an image. It cancels the pull if no data arrives for Config.StallAfter, because the
-// engine itself would wait forever. It also cancels the pull if the layers exceed Config.MaxBytes, and then returns
-// errTooLarge.
-func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth,
-	expect func(total, written int64)) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watch := time.AfterFunc(i.cfg.StallAfter, func() { cancel(errStalled) })
-	defer watch.Stop()
-	if anonymous(auth) {
-		auth = nil
+// remember records the result of a download if another try would fail in the same way.
+func (p *puller) remember(key unusableKey, err error) {
+	e, known := errors.AsType[*registry.Error](err)
+	if !known || e.Outcome == task.ImageUnavailable || errors.Is(err, registry.ErrResolveAgain) {
+		return
 	}
-	var done, total atomic.Int64
-	defer i.meters.show(downloadKey{name: name}, func() (int64, int64) { return done.Load(), total.Load() })()
-	err := i.cfg.Store.Pull(ctx, name, auth, func(arrived, size int64) {
-		total.Store(size)
-		done.Store(arrived)
-		watch.Stop() // expect may have to wait for disk space, and that wait must not count as a stall.
-		defer watch.Reset(i.cfg.StallAfter)
-		if i.cfg.MaxBytes >= 0 && size > i.cfg.MaxBytes {
-			cancel(errTooLarge)
-		} else {
-			size = min(size, 1<<50)
-			// Reserve twice the download size, because for a while the engine stores each layer both compressed and
-			// unpacked.
-			expect(2*size, min(arrived, size))
-		}
-	})
-	if err != nil && errors.Is(context.Cause(ctx), errTooLarge) {
-		return errTooLarge
+	duration := unusableFor
+	if e.Repairable || e.Outcome != task.ImageInvalid {
+		duration = refusedFor
 	}
-	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
-		return stalled(ref, i.cfg.StallAfter)
+	p.unusable.Add(key, refusal{err: err, until: time.Now().Add(duration)})
+}
+
+func recipeOf(from *registry.Repository, image registry.Image, digest string) fetch.Recipe {
+	r := fetch.Recipe{Digest: digest, Config: image.Config, MaxUnpacked: maxUnpacked}
+	for i, l := range image.Layers {
+		r.Layers = append(r.Layers, fetch.Layer{
+			Wanted:   unpackstore.Wanted{Content: image.DiffIDs[i]},
+			Copy:     func(ctx context.Context, to io.Writer) error { return from.CopyLayer(ctx, to, l) },
+			Digest:   l.Digest,
+			DiffID:   image.DiffIDs[i],
+			Bytes:    min(l.Size, maxUnpacked),
+			Unpacked: leastGrowth * min(l.Size, maxUnpacked),
+		})
 	}
-	if f, ok := errors.AsType[*runtime.Failure](err); ok {
-		return reword(ref, name, f)
+	return r
+}
+
+// hasZstd reports whether a layer is compressed with zstd. The media types end in "+zstd" in the OCI format, and in
+// ".zstd" in Docker's.
+func hasZstd(l registry.Descriptor) bool { return strings.HasSuffix(l.MediaType, "zstd") }
+
+// needsZstd returns the error for an image that is sound, on an engine that is too old for it.
+func needsZstd(ref reference, version string) *registry.Error {
+	return &registry.Error{
+		Outcome: task.ImageInvalid,
+		Reason: fmt.Sprintf("image %s has layers that are compressed with zstd, which Docker Engine %s of this node can't "+
+			"unpack; push the image with gzip layers, or upgrade the engine to version 23 or later", ref.asked, version),
+	}
+}
+
+// explainDownload converts an error of package fetch that is about the image into a *registry.Error.
+func explainDownload(t registry.Target, err error) error {
+	refusal, refused := errors.AsType[*runtime.Failure](err)
+	switch {
+	case errors.Is(err, unpack.ErrWrongBytes):
+		return t.Damaged("sends a corrupt layer", err)
+	case errors.Is(err, unpack.ErrInvalid), errors.Is(err, fetch.ErrBadConfig):
+		return t.Invalid(registry.Clean(err.Error()), nil)
+	case errors.Is(err, unpack.ErrTooLarge):
+		return t.Invalid(fmt.Sprintf("%v of %d GiB", unpack.ErrTooLarge, maxUnpacked>>30), nil)
+	case refused:
+		e := t.Invalid("the node's Docker Engine refuses it ("+registry.Clean(refusal.Reason)+")", nil)
+		e.Repairable = true // The engine does not say clearly whether it or the image is at fault.
+		return e
 	}
 	return err
 }

@@ -5,22 +5,23 @@ import (
 	"strings"
 
 	refs "github.com/distribution/reference"
-	"github.com/google/go-containerregistry/pkg/name"
 
 	"ecs/agent/runtime"
+	"ecs/internal/registry"
 	"ecs/internal/task"
 )
-
-// dockerHub is its name in references. Its registry has another host name.
-const dockerHub = "docker.io"
 
 // reference is an image reference in the forms for people, the engine and the registry.
 type reference struct {
 	asked string
-	// local are the names under which the engine may have a local image. They are fully
-	// qualified, so the engine can't take them for an image id.
-	local  []string
-	remote name.Reference
+	// local lists the names under which the engine may have a local image. They are fully qualified, so the engine can't
+	// take them for an image id.
+	local []string
+	// registry and path are the two parts of the repository's name, such as "docker.io" and "library/alpine".
+	registry, path string
+	// version is a tag, or a digest if digested is set.
+	version  string
+	digested bool
 }
 
 // parse parses a reference. An error is a *runtime.Failure.
@@ -29,72 +30,66 @@ func (c Config) parse(asked string) (reference, error) {
 	if err != nil {
 		return reference{}, &runtime.Failure{
 			Outcome: task.ImageNotFound,
-			Reason:  fmt.Sprintf("%q is not an image reference; write name:tag, registry/name:tag or registry/name@sha256:digest", asked),
-			Err:     err,
+			Reason: fmt.Sprintf("%q is not an image reference; write name:tag, registry/name:tag or "+
+				"registry/name@sha256:digest", asked),
+			Err: err,
 		}
 	}
-	ref := reference{asked: asked}
-	local := refs.TagNameOnly(named).String()
-	remote := local
-	if d, ok := named.(refs.Digested); ok {
-		// With a digest, the tag has no meaning.
-		remote = refs.TrimNamed(named).String() + "@" + d.Digest().String()
+	named = refs.TagNameOnly(named)
+	ref := reference{asked: asked, local: []string{named.String()}, registry: refs.Domain(named), path: refs.Path(named)}
+	switch versioned := named.(type) {
+	case refs.Digested: // With a digest, the tag has no meaning.
+		ref = ref.pinned(versioned.Digest().String())
+	case refs.Tagged:
+		ref.version = versioned.Tag()
 	}
-	ref.local = []string{local}
-	if c.DefaultRegistry != "" && short(named, asked) {
-		_, rest, _ := strings.Cut(remote, "/")
+	if c.DefaultRegistry != "" && isShort(named, asked) {
 		if !strings.HasPrefix(asked, "library/") {
-			rest = strings.TrimPrefix(rest, "library/")
+			ref.path = strings.TrimPrefix(ref.path, "library/")
 		}
-		remote = c.DefaultRegistry + "/" + rest
-		ref.local = append(ref.local, remote)
-	}
-	if ref.remote, err = name.ParseReference(remote, name.WeakValidation); err != nil {
-		return reference{}, &runtime.Failure{
-			Outcome: task.ImageNotFound,
-			Reason:  fmt.Sprintf("%q is not a valid image reference for a registry", asked),
-			Err:     err,
-		}
+		// The default registry may include a path.
+		ref.registry, ref.path, _ = strings.Cut(c.DefaultRegistry+"/"+ref.path, "/")
+		ref.local = append(ref.local, ref.String())
 	}
 	return ref, nil
 }
 
-// short reports whether the reference has no registry.
-func short(named refs.Named, asked string) bool {
-	if refs.Domain(named) != dockerHub {
+// isShort reports whether the reference has no registry.
+func isShort(named refs.Named, asked string) bool {
+	if refs.Domain(named) != registry.DockerHub {
 		return false
 	}
 	first, _, _ := strings.Cut(asked, "/")
 	return first == asked || !strings.Contains(first, ".")
 }
 
-// at returns the name of the image with a digest in the reference's repository, as the
-// engine writes it.
+// String returns the full reference, as the registry is asked for it.
+func (r reference) String() string {
+	if r.digested {
+		return r.at(r.version)
+	}
+	return r.repository() + ":" + r.version
+}
+
+// at returns the name of the image with a digest in the reference's repository, as the engine writes it.
 func (r reference) at(digest string) string { return r.repository() + "@" + digest }
 
 // pinned returns the reference with a digest in the place of its tag.
 func (r reference) pinned(digest string) reference {
-	r.remote = r.remote.Context().Digest(digest)
+	r.version = digest
+	r.digested = true
 	return r
 }
 
 // repository returns the canonical name of the reference's repository.
-func (r reference) repository() string {
-	repo := r.remote.Context()
-	host := repo.RegistryStr()
-	if host == name.DefaultRegistry {
-		host = dockerHub
+func (r reference) repository() string { return r.registry + "/" + r.path }
+
+// RepositoryOf returns the registry and the path at which Ensure looks for an image, without its tag or digest, such as
+// docker.io/library/busybox. It returns "" for an invalid reference.
+func (i *Images) RepositoryOf(image string) string {
+	ref, err := i.cfg.parse(image)
+	if err != nil {
+		return ""
 	}
-	return host + "/" + repo.RepositoryStr()
-}
-
-// registry returns the name of the reference's registry for people.
-func (r reference) registry() string {
-	host, _, _ := strings.Cut(r.repository(), "/")
-	return host
-}
-
-func (r reference) digested() bool {
-	_, ok := r.remote.(name.Digest)
-	return ok
+	return ref.repository()
 }

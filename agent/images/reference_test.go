@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/agent/images/endpoints"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
@@ -18,24 +19,25 @@ func TestReferencesInTheirForms(t *testing.T) {
 		at            string
 		plain         bool
 	}{
-		{"xubuntu", "", "docker.io/library/xubuntu:latest", "index.docker.io/library/xubuntu:latest", "docker.io/library/xubuntu@d", false},
-		{"xubuntu:1", "", "docker.io/library/xubuntu:1", "index.docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
-		{"team/app:1", "", "docker.io/team/app:1", "index.docker.io/team/app:1", "docker.io/team/app@d", false},
-		{"docker.io/xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "index.docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
-		{"index.docker.io/team/app:1", "r.test", "docker.io/team/app:1", "index.docker.io/team/app:1", "docker.io/team/app@d", false},
+		{"xubuntu", "", "docker.io/library/xubuntu:latest", "docker.io/library/xubuntu:latest", "docker.io/library/xubuntu@d", false},
+		{"xubuntu:1", "", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
+		{"team/app:1", "", "docker.io/team/app:1", "docker.io/team/app:1", "docker.io/team/app@d", false},
+		{"docker.io/xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
+		{"index.docker.io/team/app:1", "r.test", "docker.io/team/app:1", "docker.io/team/app:1", "docker.io/team/app@d", false},
 		{"xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "r.test/xubuntu:1", "r.test/xubuntu@d", false},
 		{"library/xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "r.test/library/xubuntu:1", "r.test/library/xubuntu@d", false},
 		{"team/app:1", "r.test:5000", "docker.io/team/app:1", "r.test:5000/team/app:1", "r.test:5000/team/app@d", false},
-		{"xubuntu:1", "docker.io", "docker.io/library/xubuntu:1", "index.docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
-		{"xubuntu:1@" + digest, "", "docker.io/library/xubuntu:1@" + digest, "index.docker.io/library/xubuntu@" + digest, "docker.io/library/xubuntu@d", false},
+		{"app:1", "r.test/team", "docker.io/library/app:1", "r.test/team/app:1", "r.test/team/app@d", false},
+		{"xubuntu:1", "docker.io", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
+		{"xubuntu:1@" + digest, "", "docker.io/library/xubuntu:1@" + digest, "docker.io/library/xubuntu@" + digest, "docker.io/library/xubuntu@d", false},
 		{"localhost/app:1", "r.test", "localhost/app:1", "localhost/app:1", "localhost/app@d", true},
 		{"127.0.0.1:5000/app:1", "", "127.0.0.1:5000/app:1", "127.0.0.1:5000/app:1", "127.0.0.1:5000/app@d", true},
 		{"127.9.9.9/app:1", "", "127.9.9.9/app:1", "127.9.9.9/app:1", "127.9.9.9/app@d", true},
 		{"10.0.0.1:5000/app:1", "", "10.0.0.1:5000/app:1", "10.0.0.1:5000/app:1", "10.0.0.1:5000/app@d", false},
 		{"insecure.test/app:1", "", "insecure.test/app:1", "insecure.test/app:1", "insecure.test/app@d", true},
 		{"insecure.test:99/app:1", "", "insecure.test:99/app:1", "insecure.test:99/app:1", "insecure.test:99/app@d", true},
-		{"6:1", "", "docker.io/library/6:1", "index.docker.io/library/6:1", "docker.io/library/6@d", false},
-		{"69f0aabb", "", "docker.io/library/69f0aabb:latest", "index.docker.io/library/69f0aabb:latest", "docker.io/library/69f0aabb@d", false},
+		{"6:1", "", "docker.io/library/6:1", "docker.io/library/6:1", "docker.io/library/6@d", false},
+		{"69f0aabb", "", "docker.io/library/69f0aabb:latest", "docker.io/library/69f0aabb:latest", "docker.io/library/69f0aabb@d", false},
 	} {
 		cfg := Config{DefaultRegistry: c.deflt, Insecure: []string{"insecure.test"}}.withDefaults()
 		ref, err := cfg.parse(c.asked)
@@ -43,12 +45,13 @@ func TestReferencesInTheirForms(t *testing.T) {
 			t.Errorf("%s: %v", c.asked, err)
 			continue
 		}
-		if ref.local[0] != c.local || ref.remote.Name() != c.remote || ref.at("d") != c.at {
+		if ref.local[0] != c.local || ref.String() != c.remote || ref.at("d") != c.at {
 			t.Errorf("%s with %q: got %s, %s, %s, want %s, %s, %s", c.asked, c.deflt,
-				ref.local[0], ref.remote.Name(), ref.at("d"), c.local, c.remote, c.at)
+				ref.local[0], ref.String(), ref.at("d"), c.local, c.remote, c.at)
 		}
-		if got := cfg.insecure(ref.remote.Context().RegistryStr()); got != c.plain {
-			t.Errorf("%s: got plain %v, want %v", c.asked, got, c.plain)
+		servers, err := endpoints.Settings{Insecure: cfg.Insecure}.Of(ref.registry)
+		if err != nil || servers[0].Insecure != c.plain {
+			t.Errorf("%s: got %+v, %v, want insecure: %v", c.asked, servers, err, c.plain)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestTheEngineRemovesUnusedImages(t *testing.T) {
 		t.Fatal(err)
 	}
 	name := host + "/cache/app@" + digest
-	if _, err := ask(t, e.images(nil), host+"/cache/app:1", nil); err != nil {
+	if err := e.Pull(t.Context(), name, nil, func(int64, int64) {}); err != nil {
 		t.Fatal(err)
 	}
 	stored, err := e.Inspect(t.Context(), name)

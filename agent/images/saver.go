@@ -39,7 +39,7 @@ func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 		origin.ID, origin.Layers = rand.Text(), nil
 	}
 	if err == nil {
-		s.images.unpacker.store.Bases.Note(s.owner, origin)
+		s.images.cfg.Direct.Layers().Bases.Note(s.owner, origin)
 	}
 	return origin, err
 }
@@ -49,7 +49,7 @@ func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int
 	onDisk, err := s.Saver.WriteLayer(ctx, layers, count, to)
 	hasChanged := func(l runtime.Layer) bool { return s.images.damage.HasChanged(ctx, l.Dir) }
 	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], hasChanged) {
-		return 0, fmt.Errorf("%w: its node has just found its image damaged: try again", runtime.ErrSaveLater)
+		return 0, fmt.Errorf("%w: its image may be damaged on its node: try again", runtime.ErrSaveLater)
 	}
 	return onDisk, err
 }

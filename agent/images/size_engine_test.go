@@ -31,7 +31,7 @@ func (w *stallingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// The limit on the size of Docker Hub's images relies on this.
+// The limit on the size of the images that the engine pulls itself relies on this.
 func TestTheEngineTellsALayersSizeBeforeItHasTheLayer(t *testing.T) {
 	const size = 4 << 20
 	e, reg, noise := newEngine(t), registry.New(), make([]byte, size)

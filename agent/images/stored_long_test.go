@@ -85,8 +85,7 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 			defer life.End(context.Canceled)
 			store := docker.NewImages(docker.NewEngine(c, "images-test", "n1", log, measure.Discard()), life)
 			images := New(Config{Store: store, Disk: disktest.Start(t, source.free), Log: log, Metrics: measure.Discard(),
-				Stored: StoredConfig{Blobs: source, Load: store.Load, Repository: "ecs.internal/a", File: t.TempDir() + "/images.json"}})
-			defer images.stored.loaded.file.Wait()
+				Blobs: source, Repository: "ecs.internal/a"})
 
 			before := free()
 			_, err = images.Ensure(t.Context(), Request{Ref: "ecs.internal/app:1@a", Key: "a"})
@@ -96,7 +95,7 @@ func TestAnInterruptedLoadLeavesNothingOnTheDisk(t *testing.T) {
 			if _, err = images.Ensure(soon, Request{Ref: "ecs.internal/app:1@a", Key: "a"}); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v, want the task's timeout", err)
 			}
-			images.stored.loads.close()
+			images.close()
 			if err := store.DropPartial(t.Context()); err != nil {
 				t.Fatal(err)
 			}

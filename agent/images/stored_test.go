@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +22,7 @@ import (
 	"ecs/internal/telemetry/measure"
 	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/fake/imagestore"
 )
 
 // storedBench is a test fixture that simulates Docker and the control nodes that serve stored images. A test identifies
@@ -30,26 +30,32 @@ import (
 // a and b. Each layer unpacks to 1 GiB and takes a second to fetch.
 type storedBench struct {
 	*Images
-	*store
-	noUsers
+	imagestore.Store
 	t     *testing.T
 	cfg   Config
 	stop  func()
 	owner string // owner is the team or API key on whose behalf the test requests images.
 
-	// The following fields are guarded by store.mu.
+	// onLoad replaces the method load, if it is set.
+	onLoad func(context.Context, io.Reader) error
+
+	// The following fields are guarded by mu.
+	mu      sync.Mutex
+	busy    map[string]bool // busy holds the tags of the images that containers use.
 	running map[string][]string
 	fetched string
 	removed []string // removed lists the ids of the images and layers that the cluster no longer has.
 	spare   int64
 }
 
+var largeLayer = make([]byte, 4<<20+1)
+
 func withStored(t *testing.T, test func(*storedBench)) {
-	file := t.TempDir() + "/images.json"
+	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		b := &storedBench{t: t, store: newStore(), spare: 1 << 50, stop: func() {}}
-		b.cfg = Config{Store: b.store, CacheBytes: 20 << 30, CacheFile: file + ".pulled", Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard(),
-			Stored: StoredConfig{Blobs: b, Load: b.load, Repository: "ecs.internal/a", File: file}}
+		b := &storedBench{t: t, spare: 1 << 50, stop: func() {}}
+		b.cfg = Config{Store: b, Blobs: b, Repository: "ecs.internal/a", CacheBytes: 20 << 30, Dir: dir,
+			Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 		b.restart()
 		defer func() { b.stop() }()
 		test(b)
@@ -60,13 +66,31 @@ func withStored(t *testing.T, test func(*storedBench)) {
 // the threshold below which the agent removes images.
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
-	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.images))<<30 })
+	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.Names()))<<30 })
 	return s, true
 }
 
 func (b *storedBench) Running() (digests map[string][]string) {
 	b.with(func() { digests = b.running })
 	return digests
+}
+
+func (b *storedBench) Release(context.Context, string) {}
+
+func (b *storedBench) Remove(ctx context.Context, tag string) (err error) {
+	b.with(func() {
+		if err = runtime.ErrImageInUse; !b.busy[tag] {
+			err = b.Store.Remove(ctx, tag)
+		}
+	})
+	return err
+}
+
+func (b *storedBench) Load(ctx context.Context, archive io.Reader) error {
+	if b.onLoad != nil {
+		return b.onLoad(ctx, archive)
+	}
+	return b.load(ctx, archive)
 }
 
 func (b *storedBench) with(do func()) {
@@ -90,7 +114,8 @@ func (b *storedBench) restart() {
 func (b *storedBench) Manifest(_ context.Context, key string) (*ecsv1.ImageManifest, error) {
 	m := new(ecsv1.ImageManifest)
 	for id := range strings.SplitSeq(key, "") {
-		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id, Bytes: 1, Unpacked: 1 << 30})
+		// The layers are too large to be downloaded in parallel.
+		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id, Bytes: int64(len(largeLayer)), Unpacked: 1 << 30})
 	}
 	return m, nil
 }
@@ -103,7 +128,7 @@ func (b *storedBench) Copy(ctx context.Context, to io.Writer, id string) error {
 		return err
 	}
 	b.with(func() { b.fetched += id })
-	_, err := io.WriteString(to, id)
+	_, err := to.Write(largeLayer)
 	return err
 }
 
@@ -134,13 +159,12 @@ func (b *storedBench) load(_ context.Context, archive io.Reader) error {
 			return errors.New("a layer is missing")
 		}
 	}
-	b.with(func() { b.images[tag] = runtime.StoredImage{ID: tag} })
+	b.Put(tag, runtime.StoredImage{ID: tag})
 	return nil
 }
 
 func (b *storedBench) onEngine() (keys string) {
-	b.with(func() { keys = strings.Join(slices.Sorted(maps.Keys(b.images)), " ") })
-	return strings.ReplaceAll(keys, "ecs.internal/a:", "")
+	return strings.ReplaceAll(strings.Join(b.Names(), " "), "ecs.internal/a:", "")
 }
 
 func (b *storedBench) get(ctx context.Context, key string) error {
@@ -172,7 +196,7 @@ func TestOnlyMissingLayersAreFetched(t *testing.T) {
 		b.restart()
 		b.want("abd", "d")
 		b.want("xb", "xb")
-		b.with(func() { clear(b.images) }) // This simulates `docker system prune`.
+		b.Prune()
 		b.want("abd", "abd")
 		wantFailure(b.t, b.get(b.t.Context(), "a!"), task.ImageInvalid, "ecs.internal/app:1 is missing or damaged", "push or commit it again")
 	})
@@ -182,10 +206,8 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 	withStored(t, func(b *storedBench) {
 		b.want("ab", "ab")
 		b.want("xy", "xy")
-		b.with(func() {
-			b.removed, b.tags = []string{"ab", "b", "xy", "x", "y"}, []string{"ecs.internal/a:unrecorded"}
-			b.images[b.tags[0]] = runtime.StoredImage{}
-		})
+		b.with(func() { b.removed = []string{"ab", "b", "xy", "x", "y"} })
+		b.Put("ecs.internal/a:unrecorded", runtime.StoredImage{})
 		// The cluster has deleted both images, but still has layer a. The node keeps image ab so that a later image can
 		// reuse that layer.
 		b.after(time.Hour, "ab")
@@ -195,7 +217,7 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 		b.want("ac", "c")
 		b.after(time.Minute, "ac")
 		b.with(func() { b.removed = []string{"ac", "c"} })
-		b.after(keepReplaced+2*time.Minute, "")
+		b.after(24*time.Hour+2*time.Minute, "")
 	})
 }
 
@@ -210,7 +232,7 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("x", "x")
 		b.after(time.Hour, "abcdefghi abcdefghij x")
 		b.with(func() { b.spare = 6 << 30 })
-		if err := b.get(b.t.Context(), strings.Repeat("z", 30)); err == nil || outcome(err) != "" || !strings.Contains(err.Error(), "too little free space") {
+		if err := b.get(b.t.Context(), strings.Repeat("z", 30)); err == nil || errors.As(err, new(*runtime.Failure)) || !strings.Contains(err.Error(), "too little free space") {
 			b.t.Errorf("got %v, want an error of the node, so that another one is tried", err)
 		}
 		b.want("y", "y")
@@ -282,8 +304,6 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		}
 		giveUp("abc", time.Minute)
 		giveUp("slow", 2*time.Second)
-		// This third download never begins, because an owner may run only two downloads at a time.
-		giveUp("queued", time.Minute)
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
@@ -296,25 +316,10 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 	})
 }
 
-func TestAPullFromARegistryOutlivesItsCaller(t *testing.T) {
-	b := newBench(t, nil)
-	digest, ref := b.push(t, "team/app", "1"), b.host+"/team/app:1"
-	ctx, giveUp := context.WithTimeout(t.Context(), time.Minute)
-	gone := make(chan struct{})
-	b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func(int64, int64)) error {
-		giveUp()
-		return wait.Signal(ctx, gone)
-	}
-	_, err := b.Ensure(ctx, Request{Ref: ref, Owner: "alice"})
-	close(gone)
-	if b.mustEnsure(t, "alice", ref, nil, digest); !errors.Is(err, context.Canceled) || b.store.pulled() != 1 {
-		t.Errorf("got %v and %d pulls, want a cancelled caller and one pull", err, b.store.pulled())
-	}
-}
-
 func TestTheTagOfAStoredImageIsNoLocalImage(t *testing.T) {
 	b := newBench(t, nil)
-	b.store.images["ecs.internal/app:1"], b.store.images["docker.io/ecs.internal/app:1"] = runtime.StoredImage{}, runtime.StoredImage{}
+	b.store.Put("ecs.internal/app:1", runtime.StoredImage{})
+	b.store.Put("docker.io/ecs.internal/app:1", runtime.StoredImage{})
 	for _, ref := range []string{"ecs.internal/app:1", "docker.io/ecs.internal/app:1", "index.docker.io/ecs.internal/app:1"} {
 		_, err := b.Ensure(t.Context(), Request{Ref: ref, Pull: task.PullNever})
 		wantFailure(t, err, task.ImageNotFound)
@@ -324,7 +329,7 @@ func TestTheTagOfAStoredImageIsNoLocalImage(t *testing.T) {
 func TestAShortDiskEndsTheArchiveAndNotTheRequestToTheEngine(t *testing.T) {
 	withStored(t, func(b *storedBench) {
 		loads := 0
-		b.cfg.Stored.Load = func(ctx context.Context, archive io.Reader) error {
+		b.onLoad = func(ctx context.Context, archive io.Reader) error {
 			if loads++; loads > 1 {
 				return b.load(ctx, archive)
 			}
@@ -337,5 +342,22 @@ func TestAShortDiskEndsTheArchiveAndNotTheRequestToTheEngine(t *testing.T) {
 		}
 		b.restart()
 		b.want("ab", "ab")
+	})
+}
+
+func TestAbandonedDownloadsDoNotDelayTheOwnersNextTask(t *testing.T) {
+	withStored(t, func(b *storedBench) {
+		for _, key := range []string{"abcdef", "uvwxyz"} {
+			ctx, cancel := context.WithTimeout(b.t.Context(), time.Hour)
+			time.AfterFunc(time.Millisecond, cancel)
+			if err := b.get(ctx, key); !errors.Is(err, context.Canceled) {
+				b.t.Errorf("got %v, want the caller's cancellation", err)
+			}
+		}
+		began := time.Now()
+		if err := b.get(b.t.Context(), "r"); err != nil || time.Since(began) > time.Second {
+			b.t.Errorf("got %v after %s, want the image after the second that its layer takes", err, time.Since(began))
+		}
+		b.after(time.Minute, "abcdef r") // Only the newer one of the abandoned downloads had to give way.
 	})
 }

@@ -1,13 +1,12 @@
 package images
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,10 +18,11 @@ import (
 func TestPassingTroubleIsRetried(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []registry.Fault{registry.TooMany, registry.Broken, registry.HangUp} {
-		b := newBench(t, nil)
-		digest := b.push(t, "team/app", "1")
-		b.reg.Fail("team/app", kind, 2)
-		b.mustEnsure(t, "o", b.host+"/team/app:1", nil, digest)
+		bubble(t, func(t *testing.T, b *bench) {
+			digest := b.push(t, "team/app", "1")
+			b.reg.Fail("team/app", kind, 2)
+			b.mustEnsure(t, "o", b.host+"/team/app:1", nil, digest)
+		})
 	}
 }
 
@@ -31,16 +31,17 @@ func TestTroubleThatStaysIsUnavailable(t *testing.T) {
 	for _, c := range []struct {
 		kind registry.Fault
 		says string
-	}{{registry.TooMany, "429"}, {registry.Broken, "500"}, {registry.HangUp, "no registry responds there"}} {
-		b := newBench(t, nil)
-		b.push(t, "team/app", "1")
-		b.reg.Fail("", c.kind, 0)
-		began := time.Now()
-		_, err := b.ensure(t, "o", b.host+"/team/app:1", nil)
-		wantFailure(t, err, task.ImageUnavailable, c.says, b.host)
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("got the answer after %s, want it within 5 s", took)
-		}
+	}{{registry.TooMany, "429"}, {registry.Broken, "500"}, {registry.HangUp, "the connection broke"}} {
+		bubble(t, func(t *testing.T, b *bench) {
+			b.push(t, "team/app", "1")
+			b.reg.Fail("", c.kind, 0)
+			began := time.Now()
+			_, err := b.ensure(t, "o", b.host+"/team/app:1", nil)
+			wantBlame(t, err, task.BlameSource, c.says, b.host)
+			if took := time.Since(began); took > 5*time.Second {
+				t.Errorf("got the answer after %s, want it within 5 s", took)
+			}
+		})
 	}
 }
 
@@ -48,11 +49,12 @@ func TestAnUnreachableRegistryIsToldWithinSeconds(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, nil)
 	b.close()
-	for _, ref := range []string{b.host + "/team/app:1", "no-such-host.invalid/team/app:1"} {
+	for host, blame := range map[string]task.Blame{b.host: task.BlameAddress, "no-such-host.invalid": ""} {
+		ref := host + "/team/app:1"
 		t.Run(ref, func(t *testing.T) {
 			began := time.Now()
 			_, err := b.ensure(t, "o", ref, alice)
-			wantFailure(t, err, task.ImageUnavailable, ref)
+			wantBlame(t, err, blame, ref)
 			if took := time.Since(began); took > 6*time.Second {
 				t.Errorf("got the answer after %s, want it within 6 s", took)
 			}
@@ -80,9 +82,9 @@ func TestOpenAndClosedPortsOfPrivateAddressesLookAlike(t *testing.T) {
 		_, err := b.ensure(t, "o", host+"/team/app:1", nil)
 		var f *runtime.Failure
 		if !errors.As(err, &f) {
-			t.Fatalf("%s: got %v", host, err)
+			return fmt.Sprint(host, err)
 		}
-		return strings.ReplaceAll(f.Reason, host, "HOST")
+		return string(f.Blame) + strings.ReplaceAll(f.Reason, host, "HOST")
 	}
 	serve := func(handler http.HandlerFunc) string {
 		s := httptest.NewServer(handler)
@@ -93,6 +95,7 @@ func TestOpenAndClosedPortsOfPrivateAddressesLookAlike(t *testing.T) {
 	closed := gone.Listener.Addr().String()
 	gone.Close()
 	want := reason(closed)
+	var all sync.WaitGroup
 	for name, handler := range map[string]http.HandlerFunc{
 		"a page for everything": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>hello</html>") },
 		"no such page":          http.NotFound,
@@ -108,10 +111,13 @@ func TestOpenAndClosedPortsOfPrivateAddressesLookAlike(t *testing.T) {
 			conn.Close()
 		},
 	} {
-		if got := reason(serve(handler)); got != want {
-			t.Errorf("%s: got %q, and %q from a closed port", name, got, want)
-		}
+		all.Go(func() {
+			if got := reason(serve(handler)); got != want {
+				t.Errorf("%s: got %q, and %q from a closed port", name, got, want)
+			}
+		})
 	}
+	all.Wait()
 }
 
 func TestARegistryWithoutHeadIsAskedByGet(t *testing.T) {
@@ -122,35 +128,9 @@ func TestARegistryWithoutHeadIsAskedByGet(t *testing.T) {
 	b.mustEnsure(t, "o", b.host+"/team/app:1", nil, digest)
 }
 
-func TestASilentRegistryIsUnavailableOrTooLate(t *testing.T) {
-	t.Parallel()
-	b := newBench(t, func(c *Config) { c.AnswerWithin = 50 * time.Millisecond })
-	b.push(t, "team/app", "1")
-	b.reg.Fail("", registry.Stall, 0)
-	_, err := b.ensure(t, "o", b.host+"/team/app:1", nil)
-	wantFailure(t, err, task.ImageUnavailable, "no registry responds there")
-
-	slow := b.images(t, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err = slow.Ensure(ctx, Request{Ref: b.host + "/team/app:1", Owner: "o"})
-	wantFailure(t, err, task.PullTimedOut, "timeouts.pull", b.host)
-
-	ctx, stop := context.WithCancel(t.Context())
-	stop()
-	if _, err = slow.Ensure(ctx, Request{Ref: b.host + "/team/app:1", Owner: "o"}); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want the cancellation", err)
-	}
-}
-
 func TestImagesForOthersOrTooLargeAreRefusedBeforeThePull(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, func(c *Config) { c.MaxBytes = 100_000 })
-	noise := make([]byte, 200_000) // can't be compressed
-	rng := rand.New(rand.NewPCG(1, 2))
-	for i := range noise {
-		noise[i] = byte(rng.Uint32())
-	}
 	push := func(tag string, images ...registry.Image) string {
 		digest, err := b.reg.PushIndex("team/app", tag, images...)
 		if err != nil {
@@ -160,7 +140,7 @@ func TestImagesForOthersOrTooLargeAreRefusedBeforeThePull(t *testing.T) {
 	}
 	arm := registry.Image{Platform: "linux/arm64", Files: map[string][]byte{"/a": {1}}}
 	amd := registry.Image{Platform: "linux/amd64", Files: map[string][]byte{"/a": {2}}}
-	large := registry.Image{Platform: "linux/amd64", Files: map[string][]byte{"/a": noise}}
+	large := registry.Image{Platform: "linux/amd64", Files: map[string][]byte{"/a": noise(200_000, 1)}}
 	push("arm", arm)
 	digest := push("both", arm, amd)
 	push("large", arm, large)
@@ -169,39 +149,18 @@ func TestImagesForOthersOrTooLargeAreRefusedBeforeThePull(t *testing.T) {
 	wantFailure(t, err, task.ImageInvalid, "linux/amd64", "linux/arm64")
 	_, err = b.ensure(t, "o", b.host+"/team/app:large", nil)
 	wantFailure(t, err, task.ImageInvalid, "larger")
-	if b.store.pulled() != 0 {
-		t.Errorf("got pulls %v, want none", b.store.pulls)
+	if b.store.Loads() != 0 {
+		t.Errorf("got pulls %v, want none", b.store.Names())
 	}
 	b.mustEnsure(t, "o", b.host+"/team/app:both", nil, digest)
 }
 
-func TestAPlainImageForOthersIsRefusedAfterThePull(t *testing.T) {
+func TestAnImageWithoutAnIndexIsRefusedOnAnotherPlatform(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, func(c *Config) { c.Platform = "linux/arm64/v8" })
-	b.push(t, "team/app", "1") // the store says linux/amd64
+	b.push(t, "team/app", "1")
 	_, err := b.ensure(t, "o", b.host+"/team/app:1", nil)
 	wantFailure(t, err, task.ImageInvalid, "linux/amd64", "linux/arm64")
-}
-
-func TestACorruptPullIsTriedTwice(t *testing.T) {
-	t.Parallel()
-	b := newBench(t, nil)
-	digest := b.push(t, "team/app", "1")
-	bad := 1
-	b.store.onPull = func(context.Context, string, *task.RegistryAuth, func(int64, int64)) error {
-		if bad--; bad < 0 {
-			return nil
-		}
-		return &runtime.Failure{Outcome: task.ImageInvalid, Reason: "bad bytes"}
-	}
-	b.mustEnsure(t, "o", b.host+"/team/app:1", nil, digest)
-	bad = 5
-	b.push(t, "team/app", "2")
-	_, err := b.ensure(t, "o", b.host+"/team/app:2", nil)
-	wantFailure(t, err, task.ImageInvalid, "bad bytes")
-	if b.store.pulled() != 4 {
-		t.Errorf("got %d pulls, want twice two", b.store.pulled())
-	}
 }
 
 func TestTheEnginesOwnTroubleIsNotTheRegistrys(t *testing.T) {

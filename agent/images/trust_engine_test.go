@@ -11,18 +11,17 @@ import (
 	"ecs/test/fake/registry"
 )
 
-func TestTheEnginePullsWithAnIdentityToken(t *testing.T) {
+func TestAnIdentityTokenIsALogin(t *testing.T) {
 	e := newEngine(t)
 	i := e.images(nil)
 	reg, host := fakeRegistry(t)
 	reg.RequireTokens(401)
 	reg.AddUser("alice", "pw")
 	reg.Private("team/app", "alice")
-	digest, err := reg.Push("team/app", "1", unique("for a token"))
+	_, err := reg.Push("team/app", "1", unique("for a token"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.removeLater(t, host+"/team/app@"+digest)
 	ref := host + "/team/app:1"
 	if _, err := ask(t, i, ref, &task.RegistryAuth{Username: "<token>", Password: registry.IdentityToken("alice", "pw")}); err != nil {
 		t.Error(err)
@@ -54,8 +53,9 @@ func TestLayersWithZstd(t *testing.T) {
 		}
 		return digest
 	}
-	for repo, digest := range map[string]string{"plain": must(reg.Push("plain", "1", zstd())), "index": must(reg.PushIndex("index", "1", zstd()))} {
-		e.removeLater(t, host+"/"+repo+"@"+digest)
+	must(reg.Push("plain", "1", zstd()))
+	must(reg.PushIndex("index", "1", zstd()))
+	for _, repo := range []string{"plain", "index"} {
 		_, err := ask(t, i, host+"/"+repo+":1", nil)
 		if major >= 23 {
 			if err != nil {

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -38,10 +39,10 @@ func serve(t *testing.T, handler http.Handler, config *tls.Config) string {
 
 // route connects addresses to servers on loopback. All other addresses can't be reached.
 func (b *bench) route(to map[string]string) {
-	dial := b.hosts.dial
-	b.hosts.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+	dial := b.dial
+	b.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		if to[address] == "" {
-			return nil, &net.DNSError{Name: address, IsNotFound: true}
+			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 		}
 		return dial(ctx, network, to[address])
 	}
@@ -55,7 +56,7 @@ func TestTheEnginesInsecureRegistriesNeedNoValidCertificate(t *testing.T) {
 			t.Run(fmt.Sprintf("%s TLS=%v", host, config != nil), func(t *testing.T) {
 				t.Parallel()
 				b := newBench(t, nil)
-				b.store.engine = runtime.PullSettings{Insecure: []string{"named.test:5000", "10.3.0.1:5000"}, InsecureNetworks: networks}
+				b.store.Settings = runtime.PullSettings{Insecure: []string{"named.test:5000", "10.3.0.1:5000"}, InsecureNetworks: networks}
 				b.route(map[string]string{host: serve(t, b.reg, config)})
 				digest := b.push(t, "team/app", "1")
 				if insecure {
@@ -66,10 +67,6 @@ func TestTheEnginesInsecureRegistriesNeedNoValidCertificate(t *testing.T) {
 				wantFailure(t, err, task.ImageUnavailable)
 			})
 		}
-	}
-	loopback := runtime.PullSettings{InsecureNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
-	if !insecureForEngine(t.Context(), loopback, "localhost:5000") {
-		t.Error("a name with an address in an insecure network: got secure, want insecure")
 	}
 }
 
@@ -92,8 +89,8 @@ func TestAnUntrustedCertificateIsExplainedAndGetsNoCredentials(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newBench(t, nil)
-			b.store.engine.CertsDir = t.TempDir()
-			file := filepath.Join(b.store.engine.CertsDir, c.file)
+			b.store.Settings.CertsDir = t.TempDir()
+			file := filepath.Join(b.store.Settings.CertsDir, c.file)
 			if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, ca.PEM, 0o600)); err != nil {
 				t.Fatal(err)
 			}
@@ -115,11 +112,11 @@ func TestAnUntrustedServerThatIsNoRegistryLooksLikeAClosedPort(t *testing.T) {
 	b := newBench(t, nil)
 	web := serve(t, http.NotFoundHandler(), registry.NewAuthority(t).Server(t, "0.0.0.0", time.Now().Add(time.Hour)))
 	_, err := b.ensure(t, "o", strings.Replace(web, "127.0.0.1", "0.0.0.0", 1)+"/team/app:1", nil)
-	wantFailure(t, err, task.ImageUnavailable, noRegistry)
+	wantFailure(t, err, task.ImageUnavailable, "no registry responds there")
 }
 
 func TestMirrorsAreAskedBeforeDockerHubAndWithoutCredentials(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.Insecure = []string{dockerHub} }) // b.reg plays Docker Hub
+	b := newBench(t, func(c *Config) { c.Insecure = []string{"docker.io"} }) // b.reg plays Docker Hub
 	b.reg.RequireTokens(401)
 	b.reg.Private("team/private", "alice")
 	private := b.push(t, "team/private", "1")
@@ -130,8 +127,8 @@ func TestMirrorsAreAskedBeforeDockerHubAndWithoutCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	var asked atomic.Int32
-	b.store.engine.Mirrors = []string{"https://gone.test/", "http://mirror.test:81/hub/"}
-	b.route(map[string]string{"index.docker.io:80": b.host,
+	b.store.Settings.Mirrors = []string{"https://gone.test/", "http://mirror.test:81/hub/"}
+	b.route(map[string]string{"registry-1.docker.io:80": b.host, b.host: b.host,
 		"mirror.test:81": serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if asked.Add(1); r.Header.Get("Authorization") != "" {
 				t.Errorf("the mirror got credentials for %s", r.URL)
@@ -151,7 +148,7 @@ func TestMirrorsAreAskedBeforeDockerHubAndWithoutCredentials(t *testing.T) {
 	wantFailure(t, err, task.ImageDenied)
 
 	asked.Store(0)
-	if _, err = b.ensure(t, "o", "gone.test/library/public:1", nil); err == nil || asked.Load() != 0 {
+	if _, err = b.ensure(t, "o", b.host+"/library/public:1", nil); err == nil || asked.Load() != 0 {
 		t.Errorf("an image of another registry: got %v after %d requests to the mirror, want an error and none", err, asked.Load())
 	}
 }

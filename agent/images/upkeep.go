@@ -3,10 +3,11 @@ package images
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
+	"ecs/agent/disk"
+	"ecs/agent/images/cache"
 	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
@@ -30,30 +31,54 @@ var ErrDamaged = errors.New("the node's copy of the image is damaged, and will b
 // Run periodically cleans up the node's images and checks them for damage, until ctx ends. Before it returns, it
 // cancels the downloads that are still running in the background.
 func (i *Images) Run(ctx context.Context) {
+	unpacked := i.cfg.Direct.Layers()
 	var loops sync.WaitGroup
 	loops.Go(func() { i.damage.Run(ctx) })
-	loops.Go(func() { i.unpacked.store.Run(ctx) })
+	loops.Go(func() { unpacked.Run(ctx) })
 	loops.Go(func() {
-		if wait.Signal(ctx, i.unpacked.store.Opened()) == nil {
-			i.unpacked.removeUseless(ctx) // An earlier agent process may have left partly unpacked layers.
+		if wait.Signal(ctx, unpacked.Opened()) == nil {
+			i.collector.RemoveUseless(ctx) // An earlier agent process may have left partly unpacked layers.
 		}
 	})
+	adopted := false
 	for wait.Sleep(ctx, tidyEvery) == nil {
-		i.collector.trim(ctx)
-		i.stored.removeObsolete(ctx, i.collector)
-		i.unpacked.removeObsolete(ctx)
-		i.unpacked.removeUseless(ctx)
-		i.pulled.save()
+		adopted = adopted || i.collector.AdoptTags(ctx) == nil
+		i.collector.RemoveUseless(ctx)
+		i.collector.Trim(ctx, i.cfg.CacheBytes)
+		if i.cfg.Blobs != nil {
+			i.collector.RemoveDeleted(ctx, i.cfg.Blobs.Existing)
+		}
+		i.catalog.Save()
 	}
-	defer time.AfterFunc(stopGrace, i.stored.abort).Stop()
+	i.close()
 	loops.Wait()
-	i.pulls.close()
-	i.stored.loads.close()
-	i.pulled.file.Wait()
-	i.stored.loaded.file.Wait()
-	i.pulled.save()
-	i.stored.loaded.save()
 }
+
+// close ends the work that continues in the background, and saves the list of images.
+func (i *Images) close() {
+	i.fetcher.Close()
+	i.remote.permissions.close()
+	i.catalog.Close()
+}
+
+// Users knows which images the node's containers use.
+type Users = cache.Users
+
+// SetUsers tells Images where to ask which images are in use, so that it does not remove those images. SetUsers must be
+// called before the other methods of Images.
+func (i *Images) SetUsers(users Users) { i.collector.SetUsers(users) }
+
+// DiskCache returns the interface that the disk manager calls to free space by removing images.
+func (i *Images) DiskCache() disk.Cache { return diskCache{i.collector, i.cfg.DropPartial} }
+
+// diskCache implements disk.Cache.
+type diskCache struct {
+	*cache.Collector
+	dropPartial func(context.Context) error
+}
+
+// DropPartial implements disk.Cache.
+func (d diskCache) DropPartial(ctx context.Context) error { return d.dropPartial(ctx) }
 
 // Damage returns the detector that checks downloaded images for damage. It returns nil if i is nil.
 func (i *Images) Damage() *damage.Detector {
@@ -67,13 +92,13 @@ func (i *Images) Damage() *damage.Detector {
 // damaged. image and err are the results of Images.find. Every downloaded image that contains the damaged layer must
 // go, because Docker keeps a layer as long as any image contains it.
 func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
-	if i.unpacked.store.Has(image.ID) {
+	if i.cfg.Direct.Layers().Has(image.ID) {
 		// The agent has unpacked this image itself, without Docker. Images.find has already replaced any damaged layers
 		// of such an image.
 		return nil
 	}
 	lost, ok := errors.AsType[*runtime.UnreadableImage](err)
-	if !ok || !slices.ContainsFunc(i.collector.list(), func(own cached) bool { return own.name == lost.Ref }) {
+	if !ok || !i.collector.Owns(lost.Ref) {
 		return i.damage.DamagedWith(image.ID)
 	}
 	id := i.damage.IDOf(lost.Ref)
@@ -86,7 +111,7 @@ func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []
 // node can take it, repair returns the damaged image instead, since the task might never read the damaged files.
 func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
-		if i.collector.removeDamaged(ctx, names) {
+		if i.collector.RemoveDamaged(ctx, names) {
 			return i.find(ctx, q)
 		}
 		if err := wait.Sleep(ctx, repairPause); err != nil {

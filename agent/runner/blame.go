@@ -41,6 +41,8 @@ func (l *launcher) diagnose(err error) error {
 		return unstarted{errStalled, task.BlameNode}
 	case errors.Is(err, files.ErrStoreFails):
 		return unstarted{err, task.BlameSource}
+	case known && failure.Blame != "":
+		return unstarted{err, failure.Blame}
 	case known && failure.Cause == runtime.InTask:
 		return unstarted{err, task.BlameTask}
 	}

@@ -21,6 +21,9 @@ const (
 	startTimeout  = time.Minute
 	// After slowImage, an attempt that waits for its image no longer holds up removals, which may free the room for it.
 	slowImage = 250 * time.Millisecond
+	// briefAttempts is how many attempts of a task give up quickly on a silent registry, which may be the fault of one
+	// node. Later attempts wait longer.
+	briefAttempts = 2
 	// unpackRate is the lowest rate, in bytes per second, at which init unpacks files on a busy disk.
 	unpackRate = 8 << 20
 )
@@ -132,8 +135,11 @@ func (l *launcher) pull() (runtime.Image, error) {
 		ctx = limited
 	}
 	began := time.Now()
-	image, err := l.cfg.Images.Ensure(ctx, images.Request{Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Owner: l.Owner, Auth: l.Secrets.Auth, Pull: l.Spec.Pull, Task: l.ID.Task, Again: l.ID.Attempt > 1,
-		Shape: l.Spec.Shape(), Progress: progress})
+	image, err := l.cfg.Images.Ensure(ctx, images.Request{
+		Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Pull: l.Spec.Pull, Shape: l.Spec.Shape(),
+		Owner: l.Owner, Auth: l.Secrets.Auth, Task: l.ID.Task,
+		Again: l.ID.Attempt > 1, Patient: l.ID.Attempt > briefAttempts, Progress: progress,
+	})
 	l.times.Image += time.Since(began)
 	switch {
 	case err != nil && ctx.Err() != nil:

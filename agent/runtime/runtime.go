@@ -375,6 +375,8 @@ type Failure struct {
 	Reason  string // Reason explains the failure to the caller in one sentence.
 	Err     error  // Err is the error from the engine or the registry, or nil.
 	Cause   Cause
+	// Blame is set if the image's source is at fault rather than the node. It is task.BlameSource or task.BlameAddress.
+	Blame task.Blame
 }
 
 // Cause says what may be to blame for a Failure: the node, the image or the task.
@@ -441,8 +443,15 @@ type ImageStore interface {
 	// Inspect looks up an image by its name. Docker would also accept an image ID as ref, but Inspect does not. Inspect
 	// returns ErrNoImage if there is no such image, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
+	// Load loads an archive in the format of `docker save`. It has no time limit of its own. The error is a *Failure if
+	// the engine cannot unpack the image.
+	Load(ctx context.Context, archive io.Reader) error
+	// Resolve lets the engine ask a registry for the digest of ref, with the task's own credentials, which may be nil.
+	// Its errors are those of Pull.
+	Resolve(ctx context.Context, ref string, auth *task.RegistryAuth) (digest string, err error)
 	// Pull fetches ref, which has the form repository@digest, with the task's own credentials. It creates no tag, and
-	// gives up when ctx ends. If Pull knows why it failed, the error is a *Failure.
+	// gives up when ctx ends. If Pull knows why it failed, the error is a *Failure whose Reason does not name the
+	// image.
 	//
 	// Pull calls progress whenever bytes have arrived. arrived is the number of bytes so far, and size is the total
 	// size of the layers whose download has begun.
@@ -483,4 +492,7 @@ type StoredImage struct {
 	Platform string // Platform has the form "linux/amd64".
 	Bytes    int64  // Bytes is the size on disk, including layers that are shared with other images.
 	Tagged   bool   // Tagged is true if the image has at least one tag.
+	// DiffIDs lists the digests of the uncompressed layers, the lowest first. It is set only for an image in the engine,
+	// and must not be changed.
+	DiffIDs []string
 }

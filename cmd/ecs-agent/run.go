@@ -92,12 +92,12 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	controlAddrs := func() []string { addrs, _ := controls(members); return addrs }
 	disks := disk.New(disk.Config{DataDir: o.DataDir, Log: log})
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
-	stored := images.StoredConfig{Blobs: &blobs.Client{Controls: controlAddrs, Dial: download}, Load: engine.Load, File: data.Path("stored-images.json"),
-		Repository: docker.StoredRepository(id.Cluster, id.ID)}
-	pulled := images.New(images.Config{Store: engine, Direct: engine, DropPartial: engine.DropPartial, Stored: stored,
-		DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Disk: disks,
-		LayersFile: data.Path("image-layers.json"),
-		DenyLocal:  o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
+	pulled := images.New(images.Config{
+		Store: engine, Direct: engine, DropPartial: engine.DropPartial, Repository: docker.StoredRepository(id.Cluster, id.ID),
+		Blobs:           &blobs.Client{Controls: controlAddrs, Dial: download},
+		DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, DenyLocal: o.localImages.Value == "deny",
+		Dir: o.DataDir, Disk: disks, CacheBytes: int64(o.imageCache), Log: log, Metrics: measured,
+	})
 	files, err := emptyDir(data.Path("files"))
 	if err != nil {
 		return fmt.Errorf("make the directory for files of tasks: %w", err)

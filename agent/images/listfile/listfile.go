@@ -49,9 +49,10 @@ func Read[K ~string, V any](f *File, consequence string) map[K]V {
 }
 
 // Write replaces the file's content with list. It holds lock while it encodes list, but not while it writes the file.
-func (f *File) Write(lock sync.Locker, list any) {
+// It logs a failure, and then returns false.
+func (f *File) Write(lock sync.Locker, list any) (ok bool) {
 	if f.path == "" {
-		return
+		return true
 	}
 	f.saving.Lock()
 	defer f.saving.Unlock()
@@ -64,6 +65,7 @@ func (f *File) Write(lock sync.Locker, list any) {
 	if err != nil {
 		f.log.Warn("can't save a list of images", "path", f.path, "err", err)
 	}
+	return err == nil
 }
 
 // WriteSoon is like Write, but waits for at most a second, so that a hanging disk does not block a task. After that

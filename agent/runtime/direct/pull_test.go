@@ -135,7 +135,7 @@ func TestPullsThatFailSayWhy(t *testing.T) {
 		want      task.Outcome
 	}{
 		{"no such digest", host + "/team/app" + zero, nil, task.ImageNotFound},
-		{"private, nobody", private, nil, task.ImageNotFound},
+		{"private, nobody", private, nil, task.ImageDenied},
 		{"private, somebody else", private, bob, task.ImageDenied},
 		{"private, wrong password", private, &task.RegistryAuth{Username: "alice", Password: "no"}, task.ImageDenied},
 		{"private, its owner", private, alice, ""},

@@ -100,7 +100,8 @@ func (s *Images) LookUp(ctx context.Context, name string) (runtime.StoredImage, 
 	if err != nil {
 		return runtime.StoredImage{}, fmt.Errorf("inspect image %s: %w", name, err)
 	}
-	stored := runtime.StoredImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size, Tagged: slices.ContainsFunc(found.RepoTags, isTag)}
+	stored := runtime.StoredImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size,
+		Tagged: slices.ContainsFunc(found.RepoTags, isTag), DiffIDs: found.RootFS.Layers}
 	if found.Variant != "" {
 		stored.Platform += "/" + found.Variant
 	}

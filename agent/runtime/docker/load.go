@@ -18,7 +18,7 @@ import (
 	"ecs/internal/task"
 )
 
-// StoredRepository returns the repository in which an agent tags the stored images that it loads. Agents that share an
+// StoredRepository returns the repository in which an agent tags the images that it loads. Agents that share an
 // engine each have their own, so that the engine keeps an image until the last of them has removed it.
 func StoredRepository(cluster, node string) string { return storedPrefix(cluster) + shortHash(node) }
 
@@ -32,8 +32,7 @@ func shortHash(name string) string {
 	return fmt.Sprintf("%x", sum[:6])
 }
 
-// Load has the engine load an archive in the format of `docker save`. It has no time limit of its own. The error is a
-// *runtime.Failure if the engine cannot unpack the image.
+// Load implements runtime.ImageStore.
 func (s *Images) Load(ctx context.Context, archive io.Reader) error {
 	answer, err := s.engine.client.ImageLoad(ctx, archive, client.ImageLoadWithQuiet(true))
 	if err == nil {
@@ -74,7 +73,7 @@ func loadError(err error) error {
 	return errors.New("load it into the engine: " + text)
 }
 
-// RemoveStoredImages removes the stored images that the agents of a cluster have loaded.
+// RemoveStoredImages removes the images that the agents of a cluster have loaded.
 func RemoveStoredImages(ctx context.Context, c *client.Client, cluster string) error {
 	found, err := c.ImageList(ctx, image.ListOptions{})
 	if err != nil {

@@ -39,16 +39,9 @@ func (s *Images) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, 
 	if err != nil {
 		return fmt.Errorf("pull: %w", err)
 	}
-	credentials := ""
-	if auth != nil {
-		login := registry.AuthConfig{Username: auth.Username, Password: auth.Password, ServerAddress: reference.Domain(name)}
-		if auth.Username == api.RegistryTokenUser {
-			login = registry.AuthConfig{IdentityToken: auth.Password, ServerAddress: login.ServerAddress}
-		}
-		credentials, err = registry.EncodeAuthConfig(login)
-		if err != nil {
-			return fmt.Errorf("pull %s: %w", name, err)
-		}
+	credentials, err := encodeAuth(name, auth)
+	if err != nil {
+		return fmt.Errorf("pull %s: %w", name, err)
 	}
 	stream, err := s.engine.client.ImagePull(ctx, name.String(), image.PullOptions{RegistryAuth: credentials})
 	if err == nil {
@@ -63,7 +56,39 @@ func (s *Images) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, 
 	case ctx.Err() != nil:
 		return fmt.Errorf("pull %s: %w", name, context.Cause(ctx))
 	}
-	return pullError(name, auth != nil, err)
+	return pullError(name, err)
+}
+
+// Resolve implements runtime.ImageStore.
+func (s *Images) Resolve(ctx context.Context, ref string, auth *task.RegistryAuth) (digest string, _ error) {
+	name, err := canonical(ref)
+	if err != nil {
+		return "", fmt.Errorf("resolve: %w", err)
+	}
+	credentials, err := encodeAuth(name, auth)
+	if err != nil {
+		return "", fmt.Errorf("resolve %s: %w", name, err)
+	}
+	found, err := s.engine.client.DistributionInspect(ctx, name.String(), credentials)
+	if ctx.Err() != nil {
+		return "", context.Cause(ctx)
+	}
+	if err != nil {
+		return "", pullError(name, err)
+	}
+	return found.Descriptor.Digest.String(), nil
+}
+
+// encodeAuth returns credentials as the engine's API takes them. It returns "" if auth is nil.
+func encodeAuth(name reference.Named, auth *task.RegistryAuth) (string, error) {
+	if auth == nil {
+		return "", nil
+	}
+	login := registry.AuthConfig{Username: auth.Username, Password: auth.Password, ServerAddress: reference.Domain(name)}
+	if auth.Username == api.RegistryTokenUser {
+		login = registry.AuthConfig{IdentityToken: auth.Password, ServerAddress: login.ServerAddress}
+	}
+	return registry.EncodeAuthConfig(login)
 }
 
 // pullMessage is one message in the stream of a pull or an import. Errors are messages
@@ -134,6 +159,10 @@ func eachMessage(stream io.Reader, take func(pullMessage)) error {
 	}
 }
 
+// notTrusted is the only reason for an unavailable registry that waiting does not end.
+const notTrusted = "the engine of this node does not trust the registry or its token service; see " + certsDir +
+	" and the engine's insecure-registries"
+
 // pullRules classify the engine's errors of failed pulls; the first match decides. The
 // texts are the engine's own with the old image store and containerd's with the new one:
 // see distribution/errors.go and daemon/containerd/registry_errors.go of moby, and
@@ -147,7 +176,7 @@ var pullRules = []struct {
 	texts   []string
 }{
 	{"", "", nil, []string{"no space left on device", "disk quota exceeded", "input/output error", "read-only file system", "failed to mount"}}, // the node's fault
-	{task.ImageUnavailable, "the registry has an internal error; try again later", nil, []string{"error parsing http"}},
+	{task.ImageUnavailable, "it responds with a server error", nil, []string{"error parsing http"}},
 	{task.ImageInvalid, "it has nothing for this platform", nil, []string{
 		"no matching manifest for", "cannot be used on this platform", "does not match the specified platform", "no match for platform"}},
 	{task.ImageInvalid, "a part of it is missing in the registry", nil, []string{
@@ -160,15 +189,14 @@ var pullRules = []struct {
 		"mediatype in manifest", "application/vnd",
 		"unexpected commit digest", "unexpected commit size", "failed to extract layer", "wrong diff id", "diffids don't match",
 		"mismatched image rootfs", "unexpected media type", "media-type:", "unrecognised mediatype"}},
-	{task.ImageUnavailable, "the registry's rate limit is reached; try again later", errdefs.IsResourceExhausted, []string{
+	{task.ImageUnavailable, "its rate limit is reached", errdefs.IsResourceExhausted, []string{
 		"toomanyrequests", "too many requests", "rate limit"}},
 	{task.ImageDenied, "the registry denies access", credentialsRefused, []string{"unauthorized", "authentication required",
 		"no basic auth credentials", "denied", "forbidden", "incorrect username or password", "authorization failed"}},
 	{task.ImageNotFound, "it is not in the registry", errdefs.IsNotFound, []string{"manifest unknown", "name unknown",
 		"repository name not known", "not found", "name_unknown", "manifest_unknown"}},
-	{task.ImageUnavailable, "the engine of this node does not trust the registry or its token service; see " + certsDir + " and the engine's insecure-registries",
-		nil, []string{"x509:", "server gave http response to https client"}},
-	{task.ImageUnavailable, "the registry can't be reached; try again later", errdefs.IsUnavailable, []string{"no such host", "connection refused",
+	{task.ImageUnavailable, notTrusted, nil, []string{"x509:", "server gave http response to https client"}},
+	{task.ImageUnavailable, "it can't be reached", errdefs.IsUnavailable, []string{"no such host", "connection refused",
 		"connection reset", "i/o timeout", "timeout exceeded", "timeout awaiting", "no route to host", "network is unreachable",
 		"eof", "tls:", "server misbehaving", "received unexpected http status",
 		"request canceled", "temporary failure in name resolution", "blob upload unknown",
@@ -182,7 +210,7 @@ func credentialsRefused(err error) bool {
 }
 
 // pullError classifies the failure of a pull.
-func pullError(name reference.Named, withAuth bool, err error) error {
+func pullError(name reference.Named, err error) error {
 	var stream errStream
 	if !isRefusal(err) && !errors.As(err, &stream) {
 		return fmt.Errorf("pull %s: %w", name, err) // the engine's own fault
@@ -198,12 +226,12 @@ func pullError(name reference.Named, withAuth bool, err error) error {
 			continue
 		case rule.outcome == "":
 			return fmt.Errorf("pull %s: %w", name, err)
-		case rule.outcome == task.ImageDenied && !withAuth:
-			return &runtime.Failure{Outcome: task.ImageNotFound, Err: errors.New(text),
-				Reason: fmt.Sprintf("image %s is missing or private; pass registry credentials", name)}
 		}
-		return &runtime.Failure{Outcome: rule.outcome, Err: errors.New(text),
-			Reason: fmt.Sprintf("image %s: %s", name, rule.reason)}
+		f := &runtime.Failure{Outcome: rule.outcome, Err: errors.New(text), Reason: rule.reason}
+		if rule.outcome == task.ImageUnavailable && rule.reason != notTrusted {
+			f.Blame = task.BlameSource
+		}
+		return f
 	}
 	return fmt.Errorf("pull %s: %w", name, err)
 }

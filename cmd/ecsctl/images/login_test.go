@@ -72,14 +72,27 @@ func TestALoginIsTriedAndStoredAnyway(t *testing.T) {
 }
 
 func TestALoginNeedsTLSBeyondLoopback(t *testing.T) {
-	offline := onlyTLS{http.NewFileTransport(http.Dir(t.TempDir()))}
-	for address, want := range map[string]bool{"http://registry.invalid": false, "https://registry.invalid": true, "http://[::1]:5000": true} {
-		answer, err := offline.RoundTrip(httptest.NewRequest(http.MethodHead, address, nil))
-		if err == nil {
-			answer.Body.Close()
+	for host, want := range map[string]bool{"registry.invalid": false, "10.0.0.1:5000": false, "[::1]:5000": true} {
+		if got := loginTarget(host, api.RegistryAuth{}).Endpoints[0].Insecure; got != want {
+			t.Errorf("%s: got insecure %v, want %v", host, got, want)
 		}
-		if (err == nil) != want {
-			t.Errorf("%s: got %v", address, err)
-		}
+	}
+}
+
+// GitLab's token service has another port than its registry.
+func TestALoginUsesATokenServiceAtAnotherPrivateAddress(t *testing.T) {
+	hub := registry.New()
+	hub.RequireTokens(http.StatusUnauthorized)
+	hub.AddUser("me", "s3cret")
+	tokens := httptest.NewServer(hub)
+	defer tokens.Close()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Host = tokens.Listener.Addr().String() // The challenge names this host.
+		hub.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	login := api.RegistryAuth{Username: "me", Password: "s3cret"}
+	if warning := checkLogin(t.Context(), server.Listener.Addr().String(), login); warning != "" {
+		t.Errorf("got %q for the right password", warning)
 	}
 }

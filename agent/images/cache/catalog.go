@@ -1,0 +1,251 @@
+// Package cache lists the images that the agent has fetched, and removes those that are obsolete, damaged or in the way.
+//
+// A node keeps an image in one of two forms: unpacked by the agent (package unpackstore), or in Docker Engine. The
+// Catalog covers both forms and all sources. It also decides whose layers an owner may reuse.
+package cache
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ecs/agent/images/damage"
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/internal/task"
+)
+
+// Config holds the settings of Open.
+type Config struct {
+	Engine   runtime.ImageStore
+	Unpacked *unpackstore.Store
+	Damage   *damage.Detector
+	// Repository is the repository in which this agent tags the images that it loads into the engine.
+	Repository string
+	// Dir is the directory of the file that lists the images in the engine. If it is empty, nothing is saved.
+	Dir string
+	Log *slog.Logger
+}
+
+// Catalog lists the images that the agent has fetched. It is safe for concurrent use.
+type Catalog struct {
+	cfg    Config
+	engine *engineImages
+	// deleted holds the ids of the unpacked images that were deleted from the cluster's object store.
+	deleted sync.Map
+}
+
+// Open returns the Catalog that is saved in Config.Dir, or an empty one.
+func Open(cfg Config) *Catalog { return &Catalog{cfg: cfg, engine: openEngineImages(cfg)} }
+
+// Save writes the times of last use to the disk. All other changes are saved when they happen.
+func (c *Catalog) Save() { c.engine.save() }
+
+// Close waits for the writes that are in progress, and saves the Catalog.
+func (c *Catalog) Close() {
+	c.engine.file.Wait()
+	c.Save()
+}
+
+// Query says which image a task needs.
+type Query struct {
+	// Name is repository@digest for an image from a registry, and the task.ImageKey for a stored image.
+	Name string
+	// Ref is the reference as the task gives it.
+	Ref   string
+	Owner string
+	// Unpacked is true if the task's container can use an image that the agent has unpacked. An image in the engine
+	// works for every container.
+	Unpacked bool
+}
+
+// Repository returns the repository of an image from a registry. It returns "" for a stored image.
+func (q Query) Repository() string {
+	repository, _, _ := splitName(q.Name)
+	return repository
+}
+
+// splitName splits the name of an image from a registry. For a stored image, it returns empty strings and false.
+func splitName(name string) (repository, digest string, fromRegistry bool) {
+	repository, digest, fromRegistry = strings.Cut(name, "@")
+	if !fromRegistry {
+		return "", "", false
+	}
+	return repository, digest, true
+}
+
+// Find returns the node's copy of an image, and records its use. It returns runtime.ErrNoImage if the node has no copy
+// whose layers the owner may use. The caller must have checked that the owner has access to the named image.
+func (c *Catalog) Find(ctx context.Context, q Query) (runtime.StoredImage, error) {
+	if q.Unpacked {
+		c.cfg.Unpacked.Retire(c.cfg.Damage.DamagedDirs()...)
+		if image, ok := c.cfg.Unpacked.Find(q.Name, q.Owner, q.Ref); ok {
+			return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, nil
+		}
+	}
+	// The engine alone can't say whether a loaded image is usable, because its containerd image store shows a tag before
+	// the image is fully unpacked.
+	if tag := c.engine.tag(q.Name); c.engine.use(tag, q) {
+		image, err := c.cfg.Engine.Inspect(ctx, tag)
+		if !errors.Is(err, runtime.ErrNoImage) {
+			return image, err
+		}
+		c.engine.forget(tag)
+	}
+	if q.Repository() == "" {
+		return runtime.StoredImage{}, runtime.ErrNoImage
+	}
+	// The engine has an image under this name only if it has pulled the image from this very repository.
+	image, err := c.cfg.Engine.Inspect(ctx, q.Name)
+	if err == nil {
+		c.engine.usePulled(q, image)
+	} else if errors.Is(err, runtime.ErrNoImage) {
+		c.engine.forget(q.Name)
+	}
+	return image, err
+}
+
+// Image is a snapshot of one entry of a Catalog.
+type Image struct {
+	// Handle identifies this copy of the image: by its id if Unpacked is set, and by its name in the engine otherwise.
+	Handle   string
+	Unpacked bool
+	// Name is as in Query. It is empty for an unpacked layer that belongs to no image.
+	Name  string
+	Owner string
+	// Refs lists the references with which tasks have most recently asked for the image.
+	Refs   []string
+	Layers []Layer
+	Used   time.Time
+	// Usable is false for an image that is damaged or incomplete.
+	Usable bool
+	// Foreign means that somebody else has brought the image to the engine, so the agent never removes it.
+	Foreign bool
+	// Deleted means that the image was deleted from the cluster's object store.
+	Deleted bool
+	// InUse means that a task runs the image, or that the image is being fetched.
+	InUse bool
+}
+
+// Layer is one layer of an Image. It is saved as JSON.
+type Layer struct {
+	// ID is the layer's directory if the agent has unpacked it. In the engine, it is the id in the object store for a
+	// stored image, and the digest of the uncompressed layer otherwise.
+	ID string `json:"id"`
+	// Bytes is the layer's size on the disk, which may be an estimate.
+	Bytes int64 `json:"bytes"`
+	// Zstd is true if a stored layer is compressed with zstd. Earlier releases loaded such layers uncompressed. The two
+	// forms have the same ID but different digests, so one cannot stand in for the other.
+	Zstd bool `json:"zstd,omitempty"`
+	// Downloaded is true if the layer's bytes came from the image's own repository. Every owner with access to that
+	// repository may then use the layer. A manifest is no such proof, because it can name any layer.
+	Downloaded bool `json:"downloaded,omitempty"`
+}
+
+// List returns all images. running maps each owner to the digests of the images that the owner's tasks use. Those
+// images get the current time as their time of last use.
+func (c *Catalog) List(running map[string][]string) []Image {
+	users := make(map[string][]string)
+	for owner, digests := range running {
+		for _, digest := range digests {
+			users[digest] = append(users[digest], owner)
+		}
+	}
+	all := c.engine.list(users)
+	for _, item := range c.cfg.Unpacked.List() {
+		_, deleted := c.deleted.Load(item.ID)
+		image := Image{Handle: item.ID, Unpacked: true, Name: item.Name, Owner: item.Owner, Refs: item.Refs,
+			Used: item.Used, Usable: !item.Useless, Deleted: deleted}
+		for _, part := range item.Parts {
+			image.Layers = append(image.Layers, Layer{ID: part.Dir, Bytes: max(1, part.Bytes)})
+		}
+		if isRunning(users, item.Name, item.Digest, item.Owner) {
+			image.InUse = true
+			image.Used = time.Now()
+			c.cfg.Unpacked.Touch(item.ID)
+		}
+		all = append(all, image)
+	}
+	return all
+}
+
+// isRunning reports whether a task uses an image. users maps each digest to the owners whose tasks use it. Owners share
+// an image from a registry, but each has its own copy of a stored image.
+func isRunning(users map[string][]string, name, digest, owner string) bool {
+	if _, _, fromRegistry := splitName(name); fromRegistry {
+		return len(users[digest]) > 0
+	}
+	return slices.Contains(users[digest], owner)
+}
+
+// Refs returns the references of the usable images, and a task.StoredLayerRef for each layer that an owner need not
+// download again. The leader uses them to place tasks. The agent also removes the warm containers of an image that
+// disappears from this list.
+func (c *Catalog) Refs() (all []string) {
+	for _, image := range c.List(nil) {
+		if image.Usable && !image.Deleted {
+			all = append(all, image.Refs...)
+		}
+	}
+	add := func(owner, content string) { all = append(all, task.StoredLayerRef(owner, content)) }
+	c.cfg.Unpacked.EachOwned(add)
+	c.engine.eachStoredLayer(add)
+	return all
+}
+
+// Has reports whether matches returns true for the repository and the digest of any usable image from a registry.
+func (c *Catalog) Has(matches func(repository, digest string) bool) bool {
+	return slices.ContainsFunc(c.List(nil), func(image Image) bool {
+		repository, digest, fromRegistry := splitName(image.Name)
+		return fromRegistry && image.Usable && matches(repository, digest)
+	})
+}
+
+// LastDigest returns the digest of the image that this node has last run for a reference to a registry, or "".
+func (c *Catalog) LastDigest(ref string) (digest string) {
+	var last time.Time
+	for _, image := range c.List(nil) {
+		if image.Usable && slices.Contains(image.Refs, ref) && image.Used.After(last) {
+			_, digest, _ = splitName(image.Name)
+			last = image.Used
+		}
+	}
+	return digest
+}
+
+// remove removes an image from the node and from the Catalog. It first calls release with the image's id. It returns
+// runtime.ErrImageInUse if a container uses the image. If the image is already gone, or now belongs to the operator,
+// remove only drops the entry and returns false.
+func (c *Catalog) remove(ctx context.Context, image Image, release func(id string)) (removed bool, _ error) {
+	if image.Unpacked {
+		release(image.Handle)
+		// The layers of a deleted image stay while the object store has them, because its next version may need them.
+		_, keepLayers := c.deleted.Load(image.Handle)
+		if err := c.cfg.Unpacked.Remove(image.Handle, keepLayers); err != nil {
+			return false, err
+		}
+		c.deleted.Delete(image.Handle)
+		return true, nil
+	}
+	found, err := c.cfg.Engine.Inspect(ctx, image.Handle)
+	if errors.As(err, new(*runtime.UnreadableImage)) {
+		found.ID = c.cfg.Damage.IDOf(image.Handle)
+		err = nil
+	}
+	// The engine gives an image that it pulls for the agent no tag. If it has one, the operator wants to keep it.
+	belongsToAgent := !found.Tagged || task.IsStoredImage(image.Handle)
+	if err == nil && belongsToAgent {
+		release(found.ID)
+		err = c.cfg.Engine.Remove(ctx, image.Handle)
+		removed = err == nil
+	}
+	if err != nil && !errors.Is(err, runtime.ErrNoImage) {
+		return false, err
+	}
+	c.engine.forget(image.Handle)
+	return removed, nil
+}

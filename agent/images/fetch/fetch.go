@@ -1,0 +1,218 @@
+// Package fetch brings an image to the node, from any source and for either runtime.
+//
+// A source, which is a registry or the cluster's object store, describes the image as a Recipe. The Fetcher then waits
+// for a turn and for disk space, downloads the layers that the owner lacks, and verifies them. It either unpacks them
+// itself (unpack.go) or loads them into Docker Engine (load.go). The engine pulls an image itself only if the agent
+// can't reach the registry (enginepull.go).
+package fetch
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/armon/go-metrics"
+
+	"ecs/agent/disk"
+	"ecs/agent/images/cache"
+	"ecs/agent/images/damage"
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/unpackstore"
+	"ecs/agent/runtime/unpackstore/unpack"
+	"ecs/internal/shares"
+	"ecs/internal/task"
+)
+
+// ErrBadConfig means that an image's configuration has a field of the wrong type.
+var ErrBadConfig = errors.New("its configuration can't be read")
+
+// Recipe describes an image, and says how to download its layers.
+type Recipe struct {
+	// Digest is the digest that the agent reports for a task that runs the image.
+	Digest string
+	// Config is the image's configuration, as JSON.
+	Config []byte
+	// Layers lists the layers, the lowest first.
+	Layers []Layer
+	// MaxUnpacked is how many bytes the downloaded layers may take together once they are unpacked.
+	MaxUnpacked int64
+}
+
+// Layer describes one layer of a Recipe.
+type Layer struct {
+	// Wanted identifies the layer on the node. Its field Blob is set only for a layer from the object store.
+	unpackstore.Wanted
+	// Copy writes the compressed layer, and retries as long as that may help.
+	Copy func(ctx context.Context, to io.Writer) error
+	// Digest is the digest of the compressed layer, and DiffID is that of the uncompressed one.
+	Digest, DiffID string
+	// Bytes is the compressed size, and Unpacked is the size on the disk. Both may be wrong for a layer from a registry.
+	Bytes, Unpacked int64
+	// TarBytes is the uncompressed size of a stored layer that is compressed with zstd. It is 0 for all other layers.
+	TarBytes int64
+}
+
+// Order asks for an image that the Catalog lacks.
+type Order struct {
+	cache.Query
+	Waiter
+	// Caller identifies the credentials with which the image is read. Only Orders of one owner and Caller share a
+	// download, so nobody waits for, or fails by, the credentials of somebody else.
+	Caller string
+	// Task is the task that needs the image, or empty. LastResort is as in disk.Request.
+	Task       task.ID
+	LastResort bool
+}
+
+// Source returns the Recipe of an image. again is true if a layer has just turned out to be corrupt. The source should
+// then prefer other servers.
+type Source func(ctx context.Context, again bool) (Recipe, error)
+
+// Config holds the settings of New.
+type Config struct {
+	Catalog  *cache.Catalog
+	Engine   runtime.ImageStore
+	Unpacked *unpackstore.Store
+	Damage   *damage.Detector
+	// Disk may be nil, which means that there is always enough space.
+	Disk *disk.Manager
+	// Concurrency is how many images the node downloads at once for one owner.
+	Concurrency int
+	Log         *slog.Logger
+	Metrics     *metrics.Metrics
+}
+
+// Fetcher downloads images. It is safe for concurrent use.
+type Fetcher struct {
+	cfg      Config
+	calls    Calls[callKey, runtime.StoredImage]
+	unpacker *unpacker
+	loader   *loader
+	puller   *enginePuller
+}
+
+type callKey struct {
+	name, owner, caller string
+	unpacked            bool
+}
+
+// limits holds what all kinds of downloads wait for.
+type limits struct {
+	turns *turns
+	space space
+	// locks keeps two downloads from fetching the same layer or image at once.
+	locks *shares.Turns
+}
+
+// New returns a Fetcher. The caller must call Close.
+func New(cfg Config) *Fetcher {
+	shared := limits{turns: &turns{each: cfg.Concurrency}, space: space{cfg.Disk}, locks: shares.NewTurns(1)}
+	return &Fetcher{
+		cfg:      cfg,
+		unpacker: &unpacker{limits: shared, store: cfg.Unpacked, damage: cfg.Damage},
+		loader:   newLoader(cfg, shared),
+		puller:   &enginePuller{limits: shared, cfg: cfg},
+	}
+}
+
+// Close cancels the downloads that no caller waits for, and waits for their end.
+func (f *Fetcher) Close() {
+	defer time.AfterFunc(stopGrace, f.loader.abort).Stop()
+	f.calls.Close()
+}
+
+// Fetch downloads an image and adds it to the Catalog. If the caller leaves, the download continues as described for
+// Calls.
+//
+// The error comes from the Source, from ctx, from the engine or from package disk, or it wraps ErrBadConfig,
+// unpack.ErrInvalid or unpack.ErrTooLarge. A *runtime.Failure means that the engine has refused the image.
+func (f *Fetcher) Fetch(ctx context.Context, o Order, source Source) (runtime.StoredImage, error) {
+	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.StoredImage, int64, error) {
+		image, bytes, err := f.try(ctx, o, job, source, false)
+		if errors.Is(err, unpack.ErrInvalid) && o.Repository() != "" {
+			// A mirror or the network may have corrupted the layer.
+			return f.try(ctx, o, job, source, true)
+		}
+		return image, bytes, err
+	})
+}
+
+func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, again bool) (
+	_ runtime.StoredImage, bytes int64, _ error) {
+	r, err := source(ctx, again)
+	if err != nil {
+		return runtime.StoredImage{}, 0, err
+	}
+	// A stored image may have been saved from a container on this node, whose base layers the engine still has.
+	var base runtime.Origin
+	if o.Repository() == "" {
+		base = f.cfg.Unpacked.Bases.Below(o.Owner, r.contents())
+	}
+	if o.Unpacked {
+		return f.unpacker.fetch(ctx, o, job, r, base, again)
+	}
+	return f.loader.fetch(ctx, o, job, r, base)
+}
+
+// share runs get, unless it already runs for an equal Order. get returns the image and the number of downloaded bytes.
+func (f *Fetcher) share(ctx context.Context, o Order, get func(context.Context, *Job) (runtime.StoredImage, int64, error)) (
+	runtime.StoredImage, error) {
+	key := callKey{name: o.Name, owner: o.Owner, caller: o.Caller, unpacked: o.Unpacked}
+	return f.calls.Do(ctx, key, o.Waiter, func(ctx context.Context, job *Job) (runtime.StoredImage, error) {
+		if image, err := f.cfg.Catalog.Find(ctx, o.Query); !errors.Is(err, runtime.ErrNoImage) {
+			return image, err // An earlier download has just finished, or the engine has failed.
+		}
+		began := time.Now()
+		image, bytes, err := get(ctx, job)
+		f.cfg.Metrics.MeasureSince([]string{"images", "pull_ms"}, began)
+		if err != nil {
+			f.cfg.Metrics.IncrCounter([]string{"images", "pull_errors"}, 1)
+			return image, err
+		}
+		message := "image pulled"
+		if o.Repository() == "" {
+			message = "stored image loaded"
+		}
+		f.cfg.Log.Info(message, "image", o.Ref, "owner", o.Owner, "id", image.ID, "bytes", bytes,
+			"took", time.Since(began).Round(time.Millisecond))
+		return image, nil
+	})
+}
+
+// contents returns the content digests of the layers.
+func (r Recipe) contents() (all []string) {
+	for _, l := range r.Layers {
+		all = append(all, l.Content)
+	}
+	return all
+}
+
+// counter is a writer that only counts bytes.
+type counter struct{ atomic.Int64 }
+
+func (c *counter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
+}
+
+// source returns the layer as package unpack reads it. The downloaded bytes are added to arrived.
+//
+// The control nodes have checked that a stored layer's Digest belongs to its files. A registry may lie about that, so
+// its layer is verified by DiffID. If precise is set, Digest is checked too. That costs time, but shows whether the
+// server or the image is at fault.
+func (l Layer) source(arrived *counter, precise bool) unpack.Source {
+	s := unpack.Source{Copy: func(ctx context.Context, to io.Writer) error {
+		return l.Copy(ctx, io.MultiWriter(to, arrived))
+	}}
+	if l.Blob == "" {
+		s.DiffID = l.DiffID
+	}
+	if l.Blob != "" || precise && strings.HasPrefix(l.Digest, "sha256:") {
+		s.Digest = l.Digest
+	}
+	return s
+}

@@ -1,0 +1,185 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"ecs/agent/images/cache"
+	"ecs/agent/runtime"
+)
+
+// These constants say how long Docker may continue to load an image. loadGrace counts from the cancellation of the
+// download, and stopGrace from the moment when the agent is told to stop. The agent avoids cancelling the request to
+// Docker, because that can leave files behind (see loader.send).
+const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
+
+// loader downloads images and loads them into Docker Engine, for containers that the engine starts. Its methods are
+// safe for concurrent use.
+//
+// The engine does not read a layer that it already has, even if that is another owner's private layer. So the loader
+// itself verifies each layer that the owner has not had before, and completes the archive only after that.
+type loader struct {
+	limits
+	cfg Config
+	// aborted is the parent context of the requests to the engine. abort cancels it when the agent stops.
+	aborted context.Context
+	abort   context.CancelFunc
+}
+
+func newLoader(cfg Config, shared limits) *loader {
+	l := &loader{limits: shared, cfg: cfg}
+	l.aborted, l.abort = context.WithCancel(context.Background())
+	return l
+}
+
+// refusedError means that Docker has refused an image archive, perhaps before reading all of it.
+type refusedError struct{ error }
+
+func (e refusedError) Unwrap() error { return e.error }
+
+// fetch loads an image into the engine. It returns the image and the number of downloaded bytes. base holds those of a
+// stored image's lowest layers that the engine has from another source.
+func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin) (
+	image runtime.StoredImage, fetched int64, _ error) {
+	engine, err := l.cfg.Engine.PullSettings(ctx)
+	if err != nil {
+		return image, 0, err
+	}
+	// An owner's images with the same lowest layer are loaded one after the other. The engine reuses a layer only from
+	// an image that is completely loaded, so parallel loads would each download the shared layers.
+	lowest := ""
+	if len(r.Layers) > 0 {
+		lowest = cmp.Or(r.Layers[0].Blob, r.Layers[0].Content)
+	}
+	unlockBase, err := l.locks.Await(ctx, "base "+o.Owner+" "+lowest)
+	if err != nil {
+		return image, 0, err
+	}
+	defer unlockBase()
+	end, err := l.turns.take(ctx, o.Owner, job)
+	if err != nil {
+		return image, 0, err
+	}
+	defer end()
+	// Another owner may be loading the same image. This lock comes last, so that its holder waits for no turn.
+	unlockImage, err := l.locks.Await(ctx, "image "+o.Name)
+	if err != nil {
+		return image, 0, err
+	}
+	defer unlockImage()
+	if image, err := l.cfg.Catalog.Find(ctx, o.Query); !errors.Is(err, runtime.ErrNoImage) {
+		return image, 0, err
+	}
+
+	began := time.Now()
+	load := l.begin(ctx, o, r, base)
+	if load.Reuse.Layers > 0 && load.Reuse.Layers >= len(r.Layers)-1 {
+		// The engine lacks at most the top layer of this image, and images rarely share a top layer. So the images
+		// that wait for this one would gain little by waiting longer.
+		unlockBase()
+	}
+	a := &archive{recipe: r, load: load, noZstd: engine.NoZstd}
+	image, err = l.complete(ctx, o, job, a)
+	if err != nil {
+		load.End(nil)
+		return image, 0, err
+	}
+	load.End(&image)
+	if !load.OnlyVerify {
+		l.cfg.Damage.Fetched(image.ID, load.Tag, r.Digest, began)
+	}
+	return image, a.arrived.Load(), nil
+}
+
+func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Origin) *cache.Load {
+	var layers []cache.Layer
+	var contents []string
+	for _, layer := range r.Layers {
+		id := layer.DiffID
+		if layer.Blob != "" {
+			id = layer.Blob
+			contents = append(contents, layer.Content)
+		}
+		layers = append(layers, cache.Layer{ID: id, Bytes: layer.Unpacked, Zstd: layer.TarBytes > 0})
+	}
+	return l.cfg.Catalog.BeginLoad(ctx, o.Query, layers, contents, base.DiffIDs)
+}
+
+// complete sends an archive to the engine, repeatedly if a corrected archive can help, and returns the loaded image.
+func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (runtime.StoredImage, error) {
+	for {
+		err := l.reserveAndSend(ctx, o, job, a)
+		if err == nil {
+			break
+		}
+		refused := errors.As(err, new(refusedError))
+		switch {
+		case ctx.Err() != nil:
+			return runtime.StoredImage{}, err
+		case errors.Is(err, errSizeCorrected):
+		case refused && a.load.Reuse.Layers > 0:
+			// Somebody may have removed the layers that the archive has left out.
+			a.load.Reuse = cache.Reuse{}
+		default:
+			return runtime.StoredImage{}, err
+		}
+	}
+	image, err := l.cfg.Engine.Inspect(context.WithoutCancel(ctx), a.load.Tag)
+	if err != nil {
+		return image, errors.New("the engine does not show the image that it has just loaded")
+	}
+	return image, nil
+}
+
+func (l *loader) reserveAndSend(ctx context.Context, o Order, job *Job, a *archive) error {
+	var total, needed int64
+	for _, layer := range a.recipe.Layers[a.load.Reuse.Layers:] {
+		total += layer.Bytes
+		// The engine keeps the archive at least until it has unpacked the layers, so both forms need disk space.
+		needed += a.describe(layer).Size + layer.Unpacked
+	}
+	job.meter.Store(new(func() (int64, int64) { return min(a.arrived.Load(), total), total }))
+	if a.load.OnlyVerify {
+		return a.write(ctx, io.Discard)
+	}
+	return l.space.run(ctx, o, fixed(needed), func(ctx context.Context, _ func(int64, int64)) error {
+		return l.send(ctx, a)
+	})
+}
+
+// send streams an archive to the engine. The caller must already have reserved the disk space.
+//
+// If the download fails or is cancelled, send truncates the archive, so that the engine rejects it. send cancels the
+// request to the engine only as a last resort, because Docker's containerd image store keeps the files of a cancelled
+// request for 24 hours, and pruning does not free them.
+func (l *loader) send(download context.Context, a *archive) error {
+	ctx, cancel := context.WithCancel(l.aborted)
+	defer cancel()
+	defer context.AfterFunc(download, func() { time.AfterFunc(loadGrace, cancel) })()
+
+	writing, stop := context.WithCancel(download)
+	defer stop()
+	from, to := io.Pipe()
+	written := make(chan error, 1)
+	go func() {
+		err := a.write(writing, to)
+		if writing.Err() != nil || errors.Is(err, io.ErrClosedPipe) {
+			err = nil // The engine has stopped reading, or the download was cancelled. The engine's error counts.
+		}
+		written <- err
+		_ = to.Close() // Closing a pipe never fails.
+	}()
+	refusal := l.cfg.Engine.Load(ctx, from)
+	stop()
+	_ = from.Close()
+	if err := <-written; err != nil {
+		return err
+	}
+	if refusal != nil {
+		return refusedError{refusal}
+	}
+	return nil
+}

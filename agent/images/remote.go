@@ -1,0 +1,180 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"ecs/agent/images/cache"
+	"ecs/agent/images/fetch"
+	"ecs/agent/runtime"
+	"ecs/internal/registry"
+	"ecs/internal/task"
+)
+
+// localRecheck is how long the agent remembers that the engine has no local image under a tag. During that time, it
+// does not ask the engine again, and uses the registry's image.
+const localRecheck = time.Second
+
+// remoteImages applies the pull policies to images that are named by a reference to a registry. Its methods are safe
+// for concurrent use.
+type remoteImages struct {
+	cfg         Config
+	catalog     *cache.Catalog
+	permissions *permissions
+	puller      *puller
+	// notLocal maps a requested reference to the last time at which the engine had no local image of that name.
+	notLocal *lru.Cache[string, time.Time]
+}
+
+func newRemoteImages(cfg Config, catalog *cache.Catalog, fetcher *fetch.Fetcher) *remoteImages {
+	source := newRegistries(cfg, catalog)
+	return &remoteImages{
+		cfg:         cfg,
+		catalog:     catalog,
+		permissions: &permissions{cfg: cfg, registries: source, catalog: catalog, known: newLRU[permissionKey, permission]()},
+		puller:      &puller{cfg: cfg, registries: source, fetcher: fetcher, unusable: newLRU[unusableKey, refusal]()},
+		notLocal:    newLRU[string, time.Time](),
+	}
+}
+
+// ensure does the work of Images.Ensure for a reference to a registry.
+func (r *remoteImages) ensure(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
+	looked, _ := r.notLocal.Get(ref.asked)
+	mayBeLocal := time.Since(looked) >= localRecheck || !r.permissions.isFresh(ref, q)
+	if q.Pull != task.PullAlways && mayBeLocal {
+		local, found, err := r.local(ctx, ref)
+		if err != nil || found {
+			return local, err
+		}
+	}
+	if q.Pull == task.PullNever {
+		return r.withoutPull(ctx, ref, q)
+	}
+	image, err := r.pull(ctx, ref, q)
+	if errors.Is(err, registry.ErrResolveAgain) {
+		return r.pull(ctx, ref, q)
+	}
+	return image, err
+}
+
+// pull asks the registry which image the task may run, and downloads that image unless the node has it.
+func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
+	digest, err := r.permissions.permit(ctx, ref, q)
+	if err != nil {
+		return runtime.Image{}, err
+	}
+	order, err := q.order(ctx, r.cfg.Direct, ref.at(digest))
+	if err != nil {
+		return runtime.Image{}, err
+	}
+	found, err := r.catalog.Find(ctx, order.Query)
+	offline := err == nil && q.Again && !r.permissions.responds(ctx, ref, q)
+	if errors.Is(err, runtime.ErrNoImage) {
+		found, err = r.puller.pull(ctx, ref, digest, q, order)
+	}
+	if err == nil {
+		err = r.checkPlatform(ref, found)
+	}
+	if outcome(err) == task.ImageInvalid || errors.Is(err, registry.ErrResolveAgain) {
+		// The next task asks the registry again, so that a corrected image under the same tag works at once.
+		r.permissions.forget(ref, q)
+	}
+	if err != nil {
+		return runtime.Image{}, err
+	}
+	return runtime.Image{ID: found.ID, Digest: digest, Offline: offline}, nil
+}
+
+// checkPlatform rejects an image for another platform. The agent downloads no such image, but the engine does.
+func (r *remoteImages) checkPlatform(ref reference, image runtime.StoredImage) error {
+	if err := registry.CheckPlatform(image.Platform, r.cfg.Platform); err != nil {
+		return registry.Target{Name: ref.asked, Registry: ref.registry}.Invalid(err.Error(), nil)
+	}
+	return nil
+}
+
+// local looks for a local image, which is an image that the engine has under the requested tag. A reference with a
+// digest never names a local image.
+//
+// The tag is what distinguishes a local image from one that the agent has pulled. A registry digest would not do,
+// because local images can have one too. Docker's containerd image store gives every image a registry digest. Docker's
+// classic store gives one to every image that has been pushed.
+func (r *remoteImages) local(ctx context.Context, ref reference) (_ runtime.Image, found bool, _ error) {
+	// The engine keeps the agent's images under internal tags. A task must not be able to run such an image by naming
+	// that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.
+	internal := task.IsStoredImage(strings.TrimPrefix(ref.local[0], registry.DockerHub+"/"))
+	if r.cfg.DenyLocal || ref.digested || internal {
+		return runtime.Image{}, false, nil
+	}
+	for _, name := range ref.local {
+		stored, err := r.cfg.Store.Inspect(ctx, name)
+		if err == nil {
+			return runtime.Image{ID: stored.ID, Digest: stored.ID}, true, nil
+		}
+		if !errors.Is(err, runtime.ErrNoImage) {
+			return runtime.Image{}, false, err
+		}
+	}
+	r.notLocal.Add(ref.asked, time.Now())
+	return runtime.Image{}, false, nil
+}
+
+// withoutPull returns an image that was pulled earlier, for a task whose pull policy is "never". The registry must
+// still confirm that the task may use the image, because it may have been pulled with someone else's credentials.
+func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
+	if !r.catalog.Has(func(repository, _ string) bool { return repository == ref.repository() }) {
+		held, err := r.cfg.Store.Holds(ctx, ref.repository())
+		if err != nil {
+			return runtime.Image{}, err
+		}
+		if !held {
+			return runtime.Image{}, notOnNode(ref, nil)
+		}
+	}
+	image, err := r.permitted(ctx, ref, q)
+	if last := r.catalog.LastDigest(ref.asked); errors.Is(err, runtime.ErrNoImage) && last != "" {
+		// In the registry, the tag has moved to a newer image that this node does not have. Use the image that this
+		// node last ran under the tag, as `docker run` would.
+		image, err = r.permitted(ctx, ref.pinned(last), q)
+	}
+	if errors.Is(err, runtime.ErrNoImage) || errors.As(err, new(*registry.Error)) {
+		r.cfg.Log.Debug("an image that may not be pulled can't be used", "image", ref.asked, "err", err)
+		return runtime.Image{}, notOnNode(ref, err)
+	}
+	return image, err
+}
+
+// permitted asks the registry whether the task's credentials give access to ref, and which digest ref points to. It
+// then looks for the image with that digest on the node.
+func (r *remoteImages) permitted(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
+	digest, err := r.permissions.permit(ctx, ref, q)
+	if err != nil {
+		return runtime.Image{}, err
+	}
+	order, err := q.order(ctx, r.cfg.Direct, ref.at(digest))
+	if err != nil {
+		return runtime.Image{}, err
+	}
+	found, err := r.catalog.Find(ctx, order.Query)
+	if err != nil {
+		return runtime.Image{}, err
+	}
+	return runtime.Image{ID: found.ID, Digest: digest}, r.checkPlatform(ref, found)
+}
+
+// notOnNode returns the same failure for a missing image and for an image that the task may not use. Otherwise a user
+// could find out which private images other users have run on a node.
+func notOnNode(ref reference, err error) *runtime.Failure {
+	return &runtime.Failure{
+		Outcome: task.ImageNotFound,
+		Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node, or registry %s has not confirmed "+
+			"that the task may use it; use the policy missing, or pass registry credentials if the image is private",
+			ref.asked, ref.registry),
+		Err: err,
+	}
+}
