@@ -1,12 +1,15 @@
 package images
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +17,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/opencontainers/go-digest"
 
 	"ecs/agent/runtime/unpackstore"
 	"ecs/agent/runtime/unpackstore/unpack"
@@ -215,4 +220,30 @@ func TestOwnersDoNotWaitForEachOtherAndKeepOneCopy(t *testing.T) {
 	if copies, _ := filepath.Glob(b.cfg.Direct.Layers().Dir() + "/*/base"); len(copies) != 1 || downloads.Load() != 2 {
 		t.Errorf("got %d downloads and the copies %q, want 2 downloads and one copy", downloads.Load(), copies)
 	}
+}
+
+func TestALayerMayBeCompressedWithXzAndLieOnAnotherServer(t *testing.T) {
+	plain := layers.Tar("file", []byte("content"))
+	xz := exec.Command("xz")
+	xz.Stdin = bytes.NewReader(plain)
+	packed, err := xz.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	foreign := serving(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(packed) })
+	config := layers.Config(layers.Of(plain))
+	manifest := fmt.Sprintf(`{"config":{"digest":%q},"layers":[{"digest":%q,"size":%d,"urls":["://","http://%s/layer"]}]}`,
+		digest.FromBytes(config), digest.FromBytes(packed), len(packed), foreign)
+	b := directBench(t)
+	b.intercept(func(w http.ResponseWriter, req *http.Request) {
+		switch path.Base(req.URL.Path) {
+		case "1":
+			fmt.Fprint(w, manifest)
+		case digest.FromBytes(config).String():
+			w.Write(config)
+		default:
+			http.NotFound(w, req)
+		}
+	})
+	b.mustEnsure(t, "o", b.host+"/app:1", nil, digest.FromString(manifest).String())
 }

@@ -113,6 +113,9 @@ func (b *blobCopy) request(ctx context.Context, s *server) (_ *http.Response, st
 		q.header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
 	resp, err := s.send(ctx, q)
+	if hasStatus(err, http.StatusNotFound) && len(b.wanted.URLs) > 0 {
+		resp, err = b.requestForeign(ctx, s, q.header)
+	}
 	failed, responded := errors.AsType[*statusError](err)
 	switch {
 	case ranged && hasStatus(err, http.StatusRequestedRangeNotSatisfiable, http.StatusBadRequest, http.StatusNotImplemented):
@@ -134,6 +137,27 @@ func (b *blobCopy) request(ctx context.Context, s *server) (_ *http.Response, st
 		return b.request(ctx, s)
 	}
 	return resp, start, nil
+}
+
+// requestForeign requests a layer from the first of its URLs that serves it. The request has no credentials, and a
+// failure reveals as little as after a redirect.
+func (b *blobCopy) requestForeign(ctx context.Context, s *server, header http.Header) (*http.Response, error) {
+	for _, address := range b.wanted.URLs[:min(len(b.wanted.URLs), maxRedirects)] {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+		if err != nil {
+			continue
+		}
+		req.Header = header.Clone()
+		resp, err := s.follow(req, verifiedTLS, true)
+		if err != nil {
+			continue
+		}
+		if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
+			return resp, nil
+		}
+		discard(resp)
+	}
+	return nil, errRedirected
 }
 
 // copyBody writes the new bytes of a response that begins at the offset start of the blob.

@@ -50,6 +50,8 @@ type Descriptor struct {
 	// Size is the number of bytes that the manifest states. Docker Engine accepts a wrong number.
 	Size     int64     `json:"size"`
 	Platform *platform `json:"platform"`
+	// URLs lists other servers that have a layer which the registry may lack, called a foreign layer.
+	URLs []string `json:"urls"`
 }
 
 // Resolve returns the digest of the Target's image. Success proves that the caller may pull the image. Where the

@@ -18,7 +18,7 @@ import (
 )
 
 // hostSettings describes one server in a hosts.toml. The format is containerd's, which Docker Engine reads with the
-// containerd image store: https://github.com/containerd/containerd/blob/main/docs/hosts.md.
+// containerd image store.
 type hostSettings struct {
 	// address is the server's URL. It is empty for the registry itself.
 	address string

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,7 +45,7 @@ var (
 	errWrongContent = errors.New("its content does not match its digest")
 )
 
-// Source provides a layer as a tar, which may be compressed with gzip, zstd or bzip2.
+// Source provides a layer as a tar, which may be compressed with gzip, zstd, bzip2 or xz.
 type Source struct {
 	// Copy writes the layer to the given writer. It must return when ctx ends. It must also limit how much it writes,
 	// because a faulty layer is read to its end to compare Digest.
@@ -61,8 +62,8 @@ type Budget struct {
 	Bytes int64
 
 	written, read atomic.Int64
-	// largeWindow is held while a layer is decompressed with a zstd window larger than usualWindow. To limit memory
-	// use, only one such layer of the image is decompressed at a time.
+	// largeWindow is held while a layer is decompressed with xz, or with a zstd window above usualWindow. To limit
+	// memory use, only one such layer of the image is decompressed at a time.
 	largeWindow sync.Mutex
 }
 
@@ -229,11 +230,35 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	} else if bytes.HasPrefix(start, []byte("BZh")) && bytes.Index(start, []byte("1AY&SY")) == 4 {
 		plain = bzip2.NewReader(from)
 	} else if bytes.HasPrefix(start, []byte("\xfd7zXZ\x00")) {
-		// xz is refused, because its header could make a decoder allocate gigabytes.
-		return errors.New("it is compressed with xz instead of gzip or zstd")
+		budget.largeWindow.Lock()
+		defer budget.largeWindow.Unlock()
+		return unxz(to, from)
 	}
 	_, err := io.Copy(to, plain)
 	return err
+}
+
+// unxz decompresses an xz stream with the program xz, as Docker Engine does. Unlike the libraries for Go, that program
+// can limit the memory that a stream's header demands.
+func unxz(to io.Writer, from io.Reader) error {
+	xz := exec.Command("xz", "--decompress", "--stdout", fmt.Sprint("--memlimit-decompress=", maxWindow))
+	xz.Stdin = from
+	plain, err := xz.StdoutPipe()
+	if err == nil {
+		err = xz.Start()
+	}
+	if err != nil {
+		return errors.New("it is compressed with xz, and the node lacks the program xz")
+	}
+	if _, err := io.Copy(to, plain); err != nil {
+		_ = xz.Process.Kill() // This fails only if xz has ended already.
+		_ = xz.Wait()
+		return err
+	}
+	if err := xz.Wait(); err != nil {
+		return fmt.Errorf("xz: %w", err)
+	}
+	return nil
 }
 
 // gunzip decompresses a gzip stream, which consists of one or more members. It leaves the bytes after the last member
