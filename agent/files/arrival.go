@@ -227,7 +227,7 @@ func (a *Arrival) end(why string) (string, error) {
 		return "", ErrDiskFull // A full disk is the node's fault, so the task is retried.
 	}
 	if a.storeFails {
-		return "", &runtime.Failure{Outcome: task.ImageUnavailable, Err: ErrStoreFails}
+		return "", &runtime.Failure{Outcome: task.ImageUnavailable, Blame: task.BlameSource, Err: ErrStoreFails}
 	}
 	if a.unwritable {
 		return "", errors.New("the node can't store the files of the task: " + a.problem)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"ecs/agent/files"
 	"ecs/agent/images"
 	"ecs/agent/images/damage"
 	"ecs/agent/runtime"
@@ -39,8 +38,6 @@ func (l *launcher) diagnose(err error) error {
 		return err
 	case context.Cause(l.stall.ctx) == errStalled:
 		return unstarted{errStalled, task.BlameNode}
-	case errors.Is(err, files.ErrStoreFails):
-		return unstarted{err, task.BlameSource}
 	case known && failure.Blame != "":
 		return unstarted{err, failure.Blame}
 	case known && failure.Cause == runtime.InTask:

@@ -62,6 +62,8 @@ type behaviour struct {
 	tls    bool   // The registry has HTTP/2, and a certificate that nobody has signed.
 	addr   string // Where the registry listens. The default is a free port of 127.0.0.1.
 	only   store  // If it is set, only an engine with that image store pulls the image.
+	// unusable means that the other engines cannot start the image, however they get it.
+	unusable bool
 }
 
 // hub is a running registry with one image. Unlike test/fake/registry, it stores malformed images, and lets a test

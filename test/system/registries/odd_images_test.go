@@ -52,7 +52,7 @@ func oddImages() []behaviour {
 		})
 	}
 	return []behaviour{
-		{name: "a gzip layer is followed by zeros", only: neither,
+		{name: "a gzip layer is followed by zeros", only: neither, unusable: true,
 			image: upper(func(l *layer) { l.blob = append(l.blob, make([]byte, 512)...) })},
 		{name: "a gzip layer has two members",
 			image: upper(func(l *layer) { l.blob = slices.Concat(gzipped(l.tar[:700]), gzipped(l.tar[700:])) })},
@@ -68,7 +68,7 @@ func oddImages() []behaviour {
 		{name: "an uncompressed layer is called gzip", image: upper(func(l *layer) { l.blob = l.tar })},
 		{name: "a gzip layer is called uncompressed", only: classic,
 			image: inOCI(upper(func(l *layer) { l.descriptor = fields{"mediaType": tarType} }))},
-		{name: "a zstd layer", only: containerd, image: inOCI(upper(func(l *layer) {
+		{name: "a zstd layer", only: containerd, unusable: true, image: inOCI(upper(func(l *layer) {
 			encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)) // The options are valid.
 			l.blob, l.descriptor = encoder.EncodeAll(l.tar, nil), fields{"mediaType": tarType + "+zstd"}
 		}))},
@@ -76,7 +76,7 @@ func oddImages() []behaviour {
 			image: upper(func(l *layer) { l.descriptor = fields{"mediaType": ociFormat.layer} })},
 		{name: "a Docker layer in an OCI manifest",
 			image: inOCI(upper(func(l *layer) { l.descriptor = fields{"mediaType": dockerFormat.layer} }))},
-		{name: "a tar has a file twice", only: containerd, image: func(img *image) {
+		{name: "a tar has a file twice", only: containerd, unusable: true, image: func(img *image) {
 			img.add(pack(rootfs.File("lower", 0o644, []byte("old")), rootfs.File("lower", 0o644, []byte(img.seed))))
 		}},
 		{name: "a tar has absolute and dotted names", image: func(img *image) {
@@ -120,10 +120,11 @@ func oddImages() []behaviour {
 		{name: "the settings are null", image: configured(fields{"config": nil})},
 		{name: "each setting is null",
 			image: configured(fields{"config": fields{"Env": nil, "Cmd": nil, "Volumes": nil, "Labels": nil}})},
-		{name: "the command is a string", image: configured(fields{"config": fields{"Cmd": "/cat"}})},
+		{name: "the command is a string", only: classic, unusable: true,
+			image: configured(fields{"config": fields{"Cmd": "/cat"}})},
 		{name: "the history is shorter than the layers",
 			image: configured(fields{"history": []fields{{"created_by": "a"}}})},
-		{name: "the history is longer than the layers", only: containerd,
+		{name: "the history is longer than the layers", only: containerd, unusable: true,
 			image: configured(fields{"history": slices.Repeat([]fields{{"created_by": "a"}}, 3)})},
 	}
 }

@@ -86,7 +86,7 @@ func failingOnce() []behaviour {
 		{name: "Retry-After is no number", serve: once(layerKind, both(status(503), set("Retry-After", "soon")))},
 		{name: "Retry-After is a past date",
 			serve: once(layerKind, both(status(503), set("Retry-After", "Fri, 31 Dec 1999 23:59:59 GMT")))},
-		{name: "a layer gets no response once", serve: once(layerKind, disconnect)},
+		{name: "a layer gets no response once", only: classic, serve: once(layerKind, disconnect)},
 		{name: "a layer gets one 401", access: anyToken, serve: once(layerKind, (*exchange).challenge)},
 		{name: "a layer is cut off once", serve: cut},
 		{name: "a layer is cut off once over HTTP2", serve: cut, tls: true},

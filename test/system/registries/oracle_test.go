@@ -68,14 +68,18 @@ func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
 	const atOnce = 16
 	harness.ForEach(len(all), atOnce, func(i int) {
 		b := all[i]
+		pulls := b.only == "" || b.only == own
 		tests := map[string]func(*testing.T){"pull": func(t *testing.T) {
-			if b.only != "" && b.only != own {
+			if !pulls {
 				t.Skipf("An engine with the %s image store does not pull this.", own)
 			}
 			must(t, pull(t.Context(), docker, s.newHub(t, b).request(), limit))
 		}}
 		for name, agent := range agents {
 			tests[name] = func(t *testing.T) {
+				if name == "docker" && !pulls && b.unusable {
+					t.Skipf("An engine with the %s image store cannot start this.", own)
+				}
 				h := s.newHub(t, b)
 				req := on(agent, h.request())
 				req.Timeouts.Pull = api.Duration(limit)
