@@ -89,6 +89,18 @@ func TestMistakesStayQuickAndCheapAndSetNoNodeAside(t *testing.T) {
 	})
 }
 
+func TestUndrainingANodeEndsItsBeingSetAside(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Controls: 1, Agents: 2}, func(c *simulation.Cluster) {
+		c.Agents[0].Break(broken.NoRegistry)
+		runItems(c, "a", simulation.Script("exit", "0"), 1)
+		if got := setAsideNodes(c); len(got) != 1 {
+			c.T.Fatalf("%v are set aside, want one node", got)
+		}
+		must(c.Client.As(simulation.Operator).Drain(c.T.Context(), "a1", false))
+		wantNoneSetAside(c)
+	})
+}
+
 func TestANodeReturnsWithoutATrialAndStaysAsideThroughAnElection(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 2}, func(c *simulation.Cluster) {
 		c.Agents[0].Break(broken.NoRegistry)

@@ -314,6 +314,12 @@ func (a *Agent) Start() {
 	a.members = members
 	dial := dialer(h)
 	node := broken.Node{Runtime: a.engine.For(h.Name()), Provider: a.images, Fault: func() broken.Fault { return *cmp.Or(a.fault.Load(), new(broken.Fault)) }}
+	runImages := func(context.Context) {}
+	if c.opts.Images != nil {
+		images := c.opts.Images(h, log)
+		node.Provider = images
+		runImages = images.Run
+	}
 	a.agent = agent.New(agent.Config{
 		ID: a.ID(), Name: h.Name(), Zone: a.zone, Version: "test", Capacity: c.opts.Capacity,
 		GossipAddr: members.Addr,
@@ -347,6 +353,9 @@ func (a *Agent) Start() {
 		gossiped, watched := make(chan struct{}), make(chan struct{})
 		go func() { defer close(gossiped); _ = members.Run(life) }()
 		go func() { defer close(watched); a.disk.follow(life, c, h, keys, members) }()
+		var upkeep sync.WaitGroup
+		defer upkeep.Wait()
+		upkeep.Go(func() { runImages(life) })
 		err := a.agent.Run(ctx)
 		stop()
 		grpcServer.Stop()

@@ -5,6 +5,7 @@ package broken
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"ecs/agent/images"
@@ -26,7 +27,13 @@ const (
 	Hanging         Fault = "hangs when it creates containers"
 )
 
-// Faults lists them all.
+// Outage is not a node's own fault: a test gives it to all nodes. It affects only the images of FailingRegistry.
+const Outage Fault = "gets errors from one registry"
+
+// FailingRegistry is the host that Outage affects.
+const FailingRegistry = "failing.test"
+
+// Faults lists the faults of a single node.
 var Faults = []Fault{NoRegistry, HangingRegistry, LostFile, Refusing, Slow, Hanging}
 
 // Node is a runtime and its images with a fault.
@@ -40,12 +47,24 @@ type Node struct {
 func (n Node) Ensure(ctx context.Context, q images.Request) (runtime.Image, error) {
 	switch n.Fault() {
 	case HangingRegistry:
-		_ = wait.Sleep(ctx, 10*time.Second) // as images.Config.AnswerWithin
+		_ = wait.Sleep(ctx, 10*time.Second) // A real agent waits as long for a response.
 		fallthrough
 	case NoRegistry:
-		return runtime.Image{}, &runtime.Failure{Outcome: task.ImageUnavailable, Reason: "the registry can't be reached"}
+		return runtime.Image{}, sourceFailure("the registry can't be reached")
+	case Outage:
+		if !strings.HasPrefix(q.Ref, FailingRegistry+"/") {
+			break
+		}
+		_ = wait.Sleep(ctx, 5*time.Second) // A real agent retries for as long.
+		if n.Fault() == Outage {
+			return runtime.Image{}, sourceFailure("the registry responds with status 502")
+		}
 	}
 	return n.Provider.Ensure(ctx, q)
+}
+
+func sourceFailure(reason string) error {
+	return &runtime.Failure{Outcome: task.ImageUnavailable, Reason: reason, Blame: task.BlameSource}
 }
 
 // Create implements runtime.Runtime.
