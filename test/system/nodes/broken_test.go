@@ -3,9 +3,14 @@
 package nodes_test
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,12 +20,23 @@ import (
 )
 
 func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
-	s := newStage(t, 2, "--set", "a1.runtime=docker") // only an engine can be cut off
-	s.cuts[0]()
+	// The agent a1 reaches the registry only through a proxy, which drops every connection until it is repaired.
+	var target atomic.Pointer[url.URL]
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		to := target.Load()
+		if to == nil {
+			panic(http.ErrAbortHandler)
+		}
+		httputil.NewSingleHostReverseProxy(to).ServeHTTP(w, r)
+	}))
+	t.Cleanup(proxy.Close)
+	s := newStage(t, 2, "--set", "a1.default_registry="+proxy.Listener.Addr().String())
+	short := func(image string) string { return strings.TrimPrefix(image, s.hub+"/") }
+	s.app = short(s.app)
 	s.batch(s.sleeps(scale.Of("1", "3")), scale.Of(30, 100))
-	s.contains(s.prints("nodes", "ls"), "ready, set aside", "images of "+s.hub+" for a1", "can't be reached")
+	s.contains(s.prints("nodes", "ls"), "ready, set aside", "images of the default registry for a1")
 	found, _, code := s.Ecsctl("doctor", "--cluster")
-	if s.contains(found, "agent a1 is set aside", s.hub); code != 1 {
+	if s.contains(found, "agent a1 is set aside", "the default registry"); code != 1 {
 		t.Errorf("doctor exits with %d, want 1", code)
 	}
 	_, _, metrics := s.Get(0, "/metrics")
@@ -34,13 +50,13 @@ func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
 			t.Errorf("the sandbox had the attempts %+v, want one on each node", got)
 		}
 		return box
-	}(ann.prints("run", "-d", "--idle", s.push("box", nil))))
+	}(ann.prints("run", "-d", "--idle", short(s.push("box", nil)))))
 	large := filepath.Join(t.TempDir(), "large")
 	s.must(os.WriteFile(large, make([]byte, 5e6), 0o644))
-	s.contains(s.team("bob").prints("run", "--at-most-once", "--file", large+":/in", s.push("files", nil), "sh", "-c", "wc -c /in"), "5000000")
-	s.team("eve").Script(t, "echo hi | ecsctl run -i "+s.push("input", nil)+" sh -c cat").Prints(t, "hi\n")
+	s.contains(s.team("bob").prints("run", "--at-most-once", "--file", large+":/in", short(s.push("files", nil)), "sh", "-c", "wc -c /in"), "5000000")
+	s.team("eve").Script(t, "echo hi | ecsctl run -i "+short(s.push("input", nil))+" sh -c cat").Prints(t, "hi\n")
 
-	s.engines[0].Reach(t, s.hub)
+	target.Store(&url.URL{Scheme: "http", Host: s.hub})
 	harness.Within(t, 2*time.Minute, "a1 gets such tasks again", func() bool { return s.Run(t, 0, s.sleeps("0")).NodeName == "a1" })
 	if text := s.prints("nodes", "ls"); strings.Contains(text, s.Key) {
 		t.Errorf("a1 is still set aside for the first key:\n%s", text)

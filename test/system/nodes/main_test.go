@@ -29,7 +29,6 @@ type stage struct {
 	*harness.Cluster
 	t       *testing.T
 	engines []*engine.Engine
-	cuts    []func() // each takes the registry from an engine
 	hub     string
 	stopHub func()
 	app     string
@@ -45,7 +44,8 @@ func newStage(t *testing.T, agents int, flags ...string) *stage {
 	s.app = s.push("app", nil)
 	for range agents {
 		e := engine.Start(t, engine.Options{Disk: diskSize, Current: engine.CurrentIsWanted()})
-		s.engines, s.cuts = append(s.engines, e), append(s.cuts, e.Reach(t, s.hub))
+		e.Reach(t, s.hub)
+		s.engines = append(s.engines, e)
 	}
 	s.Cluster = harness.OwnWithEngines(t, s.engines, append([]string{"--controls", "1", "--set", "agent.cpus=2", "--set", "agent.default_registry=" + s.hub}, flags...)...)
 	return s
