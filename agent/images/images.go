@@ -91,7 +91,8 @@ type Request struct {
 
 // waiter returns how the request waits for calls that it shares with other requests.
 func (q Request) waiter() fetch.Waiter {
-	w := fetch.Waiter{Progress: q.Progress, Patience: fetch.Brief}
+	// An outage must not use up the pull timeout of a batch's item, however short that is.
+	w := fetch.Waiter{Progress: q.Progress, Patience: fetch.Brief, BlamesSource: q.Task.IsItem()}
 	if q.Task == "" {
 		w.Patience = fetch.Unlimited
 	} else if q.Patient {
@@ -214,6 +215,10 @@ func (i *Images) Present(ctx context.Context) []string {
 // explain turns an error from getting a registry image into one that names the image. If the cause is known, the result
 // is a *runtime.Failure that tells the user what to do.
 func explain(ctx context.Context, ref reference, err error) error {
+	e, known := errors.AsType[*registry.Error](err)
+	if known && !errors.As(err, new(*runtime.Failure)) {
+		return &runtime.Failure{Outcome: e.Outcome, Blame: e.Blame, Reason: e.Reason, Err: e.Err}
+	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &runtime.Failure{
 			Outcome: task.PullTimedOut,
@@ -227,9 +232,6 @@ func explain(ctx context.Context, ref reference, err error) error {
 	}
 	if f, ok := errors.AsType[*runtime.Failure](err); ok {
 		return f
-	}
-	if e, ok := errors.AsType[*registry.Error](err); ok {
-		return &runtime.Failure{Outcome: e.Outcome, Blame: e.Blame, Reason: e.Reason, Err: e.Err}
 	}
 	return fmt.Errorf("image %s: %w", ref.asked, err)
 }

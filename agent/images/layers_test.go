@@ -201,7 +201,22 @@ func TestLayersComeThroughTheMirrorAndTheProxyOfTheEngine(t *testing.T) {
 }
 
 func TestOwnersDoNotWaitForEachOtherAndKeepOneCopy(t *testing.T) {
-	b := directBench(t)
+	t.Run("unpacked", func(t *testing.T) {
+		b := directBench(t)
+		checkThatOwnersDoNotWait(t, b)
+		if copies, _ := filepath.Glob(b.cfg.Direct.Layers().Dir() + "/*/base"); len(copies) != 1 {
+			t.Errorf("got the copies %q, want one", copies)
+		}
+	})
+	t.Run("in the engine", func(t *testing.T) {
+		b := newBench(t, nil)
+		if checkThatOwnersDoNotWait(t, b); b.store.Loads() != 1 {
+			t.Errorf("got %d loads, want one", b.store.Loads())
+		}
+	})
+}
+
+func checkThatOwnersDoNotWait(t *testing.T, b *bench) {
 	digest, held, release := b.pushOnBase(t, "app", "top"), make(chan struct{}), make(chan struct{})
 	var downloads atomic.Int32
 	ref := b.behind(t, func(w http.ResponseWriter, _ *http.Request, base []byte) {
@@ -217,8 +232,8 @@ func TestOwnersDoNotWaitForEachOtherAndKeepOneCopy(t *testing.T) {
 	b.mustEnsure(t, "alice", ref, nil, digest)
 	close(release)
 	slow.Wait()
-	if copies, _ := filepath.Glob(b.cfg.Direct.Layers().Dir() + "/*/base"); len(copies) != 1 || downloads.Load() != 2 {
-		t.Errorf("got %d downloads and the copies %q, want 2 downloads and one copy", downloads.Load(), copies)
+	if downloads.Load() != 2 {
+		t.Errorf("got %d downloads, want 2", downloads.Load())
 	}
 }
 
@@ -241,6 +256,7 @@ func TestALayerMayBeCompressedWithXzAndLieOnAnotherServer(t *testing.T) {
 			fmt.Fprint(w, manifest)
 		case digest.FromBytes(config).String():
 			w.Write(config)
+		case "v2":
 		default:
 			http.NotFound(w, req)
 		}

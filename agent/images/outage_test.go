@@ -272,3 +272,37 @@ func (b *bench) pushLarge(t *testing.T, repo string, seed byte) (digest string) 
 	}
 	return digest
 }
+
+func TestADownloadDoesNotWaitForAFailingOneWithTheSameBase(t *testing.T) {
+	bubble(t, func(t *testing.T, b *bench) {
+		b.intercept(func(w http.ResponseWriter, req *http.Request) {
+			if strings.Contains(req.URL.Path, "/bad") && b.isLarge(req) {
+				w.WriteHeader(http.StatusBadGateway)
+			} else {
+				b.reg.ServeHTTP(w, req)
+			}
+		})
+		began := time.Now()
+		for _, repo := range []string{"bad1", "bad2"} {
+			b.pushOnBase(t, repo, repo)
+			_, err := b.ensure(t, "o", b.host+"/"+repo+":1", nil)
+			wantBlame(t, err, task.BlameSource, "502")
+		}
+		if b.mustEnsure(t, "o", b.host+"/good:1", nil, b.pushOnBase(t, "good", "top")); time.Since(began) > 10*time.Second {
+			t.Errorf("three tasks took %s, want at most 5 s for each failure", time.Since(began))
+		}
+	})
+}
+
+func TestAnOutageDoesNotUseUpTheShortPullTimeoutOfAnItem(t *testing.T) {
+	item := task.ID(strings.Repeat("0", task.BatchIDLength) + "-1")
+	for _, fault := range []registry.Fault{registry.Stall, registry.Broken} {
+		bubble(t, func(t *testing.T, b *bench) {
+			b.reg.Fail("", fault, 0)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := b.Ensure(ctx, Request{Ref: b.host + "/app:1", Owner: "o", Task: item})
+			wantBlame(t, err, task.BlameSource)
+		})
+	}
+}

@@ -42,6 +42,8 @@ type permissionKey struct{ ref, caller string }
 type permission struct {
 	// digest is the digest to which the reference pointed. It is empty if the registry has refused.
 	digest string
+	// counted is as in registry.Resolved.
+	counted bool
 	// refusal is the registry's refusal, or nil. refusals counts how many have come in quick succession.
 	refusal  error
 	refusals int
@@ -76,7 +78,14 @@ func (p *permissions) isFresh(ref reference, q Request) bool {
 	return last.refusal == nil && time.Now().Before(last.until)
 }
 
-func (p *permissions) forget(ref reference, q Request) { p.known.Remove(p.keyOf(ref, q)) }
+// forget makes the next call of permit ask the registry. If onlyFree is set, forget does nothing where the registry
+// would count that request as a pull.
+func (p *permissions) forget(ref reference, q Request, onlyFree bool) {
+	key := p.keyOf(ref, q)
+	if last, _ := p.known.Peek(key); !onlyFree || !last.counted {
+		p.known.Remove(key)
+	}
+}
 
 // permit returns the digest of the image that the request may run, following its pull policy. Concurrent calls share
 // one request to the registry.
@@ -94,7 +103,8 @@ func (p *permissions) permit(ctx context.Context, ref reference, q Request) (dig
 
 	// A task need not wait for retries if the last response can bridge an outage.
 	bridged := !always && p.canBridge(ref, last)
-	waiter := fetch.Waiter{Patience: q.waiter().Patience}
+	waiter := q.waiter()
+	waiter.Progress = nil
 	if bridged {
 		waiter.Patience = fetch.Brief
 	}
@@ -132,12 +142,12 @@ func (p *permissions) canBridge(ref reference, last permission) bool {
 // registry.Repository.Resolve.
 func (p *permissions) check(ctx context.Context, ref reference, q Request, retry bool) (digest string, _ error) {
 	began := time.Now()
-	digest, err := p.resolve(ctx, ref, q, retry)
+	resolved, err := p.resolve(ctx, ref, q, retry)
 	p.cfg.Metrics.MeasureSince([]string{"images", "check_ms"}, began)
 	key, now := p.keyOf(ref, q), time.Now()
 	if err == nil {
-		p.known.Add(key, permission{digest: digest, checked: now, until: now.Add(Fresh)})
-		return digest, nil
+		p.known.Add(key, permission{digest: resolved.Digest, counted: resolved.Counted, checked: now, until: now.Add(Fresh)})
+		return resolved.Digest, nil
 	}
 	p.cfg.Metrics.IncrCounter([]string{"images", "check_errors"}, 1)
 	if refused := outcome(err); refused == "" || refused == task.ImageUnavailable {
@@ -161,22 +171,22 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 // each request, whereas package registry pauses by itself.
 var errEngineLogin = errors.New("the engine's login has failed")
 
-func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (digest string, _ error) {
+func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (registry.Resolved, error) {
 	target, err := p.registries.target(ctx, ref, q)
 	if err != nil {
-		return "", err
+		return registry.Resolved{}, err
 	}
 	if len(target.Endpoints) > 0 {
 		return p.registries.client.Open(target).Resolve(ctx, retry)
 	}
 	watched := outage.Begin(ctx, outage.SilentFor, target.Silent)
 	defer watched.End()
-	digest, err = p.cfg.Store.Resolve(ctx, ref.String(), usableAuth(q.Auth))
+	digest, err := p.cfg.Store.Resolve(ctx, ref.String(), usableAuth(q.Auth))
 	err = fetch.Reword(target, err)
 	if outcome(err) == task.ImageDenied {
 		err = errors.Join(err, errEngineLogin)
 	}
-	return digest, err
+	return registry.Resolved{Digest: digest, Counted: true}, err
 }
 
 // responds reports whether the image's registry is reachable right now. Call it only after permit has succeeded.

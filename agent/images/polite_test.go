@@ -58,33 +58,59 @@ func TestAHundredTasksCauseOnePullWithOneToken(t *testing.T) {
 }
 
 func TestAWrongPasswordIsTriedRarely(t *testing.T) {
-	for _, scheme := range []string{"Bearer", "Basic"} {
+	// The status is the response to a wrong password. With 200, the token service issues an anonymous token.
+	for _, c := range []struct {
+		basic, openRoot bool
+		status, images  int
+	}{
+		{false, false, 401, 7}, {false, false, 403, 7}, {false, false, 200, 1},
+		{true, false, 401, 7}, {true, false, 403, 7}, {true, true, 401, 1},
+	} {
 		bubble(t, func(t *testing.T, b *bench) {
-			var logins atomic.Int32
-			if scheme == "Bearer" {
+			digest := b.push(t, "app0", "1")
+			if !c.basic {
 				b.reg.RequireTokens(401)
+				b.reg.Private("app0", "alice")
 			}
+			var mu sync.Mutex
+			var logins []time.Time
 			b.intercept(func(w http.ResponseWriter, req *http.Request) {
+				time.Sleep(time.Millisecond)
 				_, password, _ := req.BasicAuth()
+				status := 200
 				if password == wrong.Password {
-					logins.Add(1)
-				}
-				if scheme == "Basic" && password != alice.Password {
+					mu.Lock()
+					logins = append(logins, time.Now())
+					mu.Unlock()
+					req.Header.Del("Authorization")
+					status = c.status
+				} else if c.basic && password == "" {
 					w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
-					w.WriteHeader(http.StatusUnauthorized)
-					return
+					status = 401
 				}
-				b.reg.ServeHTTP(w, req)
+				if status == 200 || c.openRoot && req.URL.Path == "/v2/" {
+					b.reg.ServeHTTP(w, req)
+				} else {
+					w.WriteHeader(status)
+				}
 			})
-			for n := range 600 {
-				_, err := b.ensure(t, "o", fmt.Sprintf("%s/app%d:1", b.host, n%7), wrong)
-				wantFailure(t, err, task.ImageDenied)
+			for range 200 {
+				var tasks sync.WaitGroup
+				for n := range c.images {
+					tasks.Go(func() {
+						_, err := b.ensure(t, "o", fmt.Sprintf("%s/app%d:1", b.host, n), wrong)
+						wantFailure(t, err, task.ImageDenied)
+					})
+				}
+				tasks.Wait()
 				time.Sleep(time.Second)
 			}
-			if logins.Load() > 20 || logins.Load() < 10 {
-				t.Errorf("%s: got %d failed logins in 10 minutes, want one or two a minute", scheme, logins.Load())
+			for n := 3; n < len(logins); n++ {
+				if logins[n].Sub(logins[n-3]) < time.Minute {
+					t.Fatalf("%+v: got four logins within a minute, among %v", c, logins)
+				}
 			}
-			b.mustEnsure(t, "o", b.host+"/app0:1", alice, b.push(t, "app0", "1"))
+			b.mustEnsure(t, "o", b.host+"/app0:1", alice, digest)
 		})
 	}
 }

@@ -29,6 +29,8 @@ type remoteImages struct {
 	puller      *puller
 	// notLocal maps a requested reference to the last time at which the engine had no local image of that name.
 	notLocal *lru.Cache[string, time.Time]
+	// lastRun maps a requested reference to the digest of the image with which the last task has started.
+	lastRun *lru.Cache[string, string]
 }
 
 func newRemoteImages(cfg Config, catalog *cache.Catalog, fetcher *fetch.Fetcher) *remoteImages {
@@ -39,6 +41,7 @@ func newRemoteImages(cfg Config, catalog *cache.Catalog, fetcher *fetch.Fetcher)
 		permissions: &permissions{cfg: cfg, registries: source, catalog: catalog, known: newLRU[permissionKey, permission]()},
 		puller:      &puller{cfg: cfg, registries: source, fetcher: fetcher, unusable: newLRU[unusableKey, refusal]()},
 		notLocal:    newLRU[string, time.Time](),
+		lastRun:     newLRU[string, string](),
 	}
 }
 
@@ -80,13 +83,16 @@ func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runt
 	if err == nil {
 		err = r.checkPlatform(ref, found)
 	}
-	if outcome(err) == task.ImageInvalid || errors.Is(err, registry.ErrResolveAgain) {
+	if errors.Is(err, registry.ErrResolveAgain) {
+		r.permissions.forget(ref, q, false)
+	} else if outcome(err) == task.ImageInvalid {
 		// The next task asks the registry again, so that a corrected image under the same tag works at once.
-		r.permissions.forget(ref, q)
+		r.permissions.forget(ref, q, true)
 	}
 	if err != nil {
 		return runtime.Image{}, err
 	}
+	r.lastRun.Add(ref.asked, digest)
 	return runtime.Image{ID: found.ID, Digest: digest, Offline: offline}, nil
 }
 
@@ -137,7 +143,11 @@ func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request
 		}
 	}
 	image, err := r.permitted(ctx, ref, q)
-	if last := r.catalog.LastDigest(ref.asked); errors.Is(err, runtime.ErrNoImage) && last != "" {
+	last, ran := r.lastRun.Get(ref.asked)
+	if !ran && errors.Is(err, runtime.ErrNoImage) {
+		last = r.catalog.LastDigest(ref.asked) // The agent may have restarted since.
+	}
+	if errors.Is(err, runtime.ErrNoImage) && last != "" {
 		// In the registry, the tag has moved to a newer image that this node does not have. Use the image that this
 		// node last ran under the tag, as `docker run` would.
 		image, err = r.permitted(ctx, ref.pinned(last), q)

@@ -70,3 +70,17 @@ func TestARemovedImageIsNoLongerPresent(t *testing.T) {
 		}
 	})
 }
+
+func TestAnImageThatTheOperatorHasPulledAndPrunedIsNoLongerPresent(t *testing.T) {
+	bubble(t, func(t *testing.T, b *bench) {
+		ref, digest := b.host+"/app:1", b.push(t, "app", "1")
+		b.store.Put(b.host+"/app@"+digest, runtime.StoredImage{ID: "sha256:operators"})
+		b.mustEnsure(t, "ann", ref, nil, digest)
+		before := b.Present(t.Context())
+		b.store.Prune()
+		b.collector.RemoveUseless(t.Context())
+		if after := b.Present(t.Context()); !slices.Contains(before, ref) || len(after) > 0 {
+			t.Errorf("got %v before and %v afterwards, want the image only before", before, after)
+		}
+	})
+}

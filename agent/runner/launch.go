@@ -141,8 +141,10 @@ func (l *launcher) pull() (runtime.Image, error) {
 		Again: l.ID.Attempt > 1, Patient: l.ID.Attempt > briefAttempts, Progress: progress,
 	})
 	l.times.Image += time.Since(began)
+	failure, known := errors.AsType[*runtime.Failure](err)
+	isOutage := known && failure.Blame != "" && l.life.work.Err() == nil
 	switch {
-	case err != nil && ctx.Err() != nil:
+	case err != nil && ctx.Err() != nil && !isOutage:
 		return image, context.Cause(ctx)
 	case err != nil:
 		return image, fmt.Errorf("get image %s: %w", l.Spec.Image, err)

@@ -20,6 +20,8 @@ const (
 	// StalledFor is how long a request for a layer may get no data before its source counts as down. It is longer than
 	// SilentFor, because a mirror may fetch the whole layer before it responds.
 	StalledFor = time.Minute
+
+	suspectAfter = 900 * time.Millisecond
 )
 
 // Monitor watches the requests of one download. The zero value is ready to use, and is safe for concurrent use.
@@ -126,6 +128,23 @@ func (m *Monitor) Check(patientSince time.Time) error {
 		silent := !r.waiting.IsZero() && min(quiet, time.Since(r.waiting)) >= r.limit
 		if silent && !patient {
 			return r.silent(r.limit)
+		}
+	}
+	return nil
+}
+
+// Suspect is like Check for a caller whose time is up, and who can't wait for the limits of this package. It returns an
+// error if a request is failing, or if the download has waited for its source for suspectAfter without getting data.
+func (m *Monitor) Suspect() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for r := range m.requests {
+		if r.failure != nil {
+			return r.failure
+		}
+		silence := min(time.Since(m.received), time.Since(r.waiting))
+		if !r.waiting.IsZero() && silence >= suspectAfter {
+			return r.silent(silence.Round(time.Second))
 		}
 	}
 	return nil

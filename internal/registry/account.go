@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
@@ -14,21 +13,23 @@ const (
 	refusedFor = time.Minute
 	// longestRetryAfter limits how long a server can keep a caller from sending requests.
 	longestRetryAfter = time.Hour
-	// maxTokens limits the number of repositories for which an account keeps a token.
-	maxTokens = 64
+	// maxRepositories limits the number of repositories about which an account remembers something.
+	maxRepositories = 64
 )
 
 type accountKey struct{ caller, host, version string }
 
 // account is what a Client remembers about one caller at one server. It is safe for concurrent use.
 type account struct {
-	// loggingIn is a semaphore with one slot. Concurrent requests share one login, and a wrong password is sent once.
+	// loggingIn is a semaphore with one slot. It lets concurrent requests share one token.
 	loggingIn chan struct{}
+	// trying is a semaphore with one slot. It lets only one request at a time try a password that may be wrong.
+	trying chan struct{}
 
 	mu    sync.Mutex
 	state accountState
-	// tokens maps the path of a repository to its token.
-	tokens map[string]token
+	// repositories is indexed by a repository's path.
+	repositories map[string]repositoryState
 }
 
 // accountState holds the fields of an account that can be copied.
@@ -39,24 +40,56 @@ type accountState struct {
 	challenge challenge
 	// pinged is the last time at which the root of the API was requested to look for a challenge.
 	pinged time.Time
-	// badHead means that the server has responded to HEAD with a digest that it does not serve.
-	badHead bool
-	// refusal is the server's response to a login with wrong credentials. It is valid until refusedUntil.
-	refusal      error
-	refusedUntil time.Time
+	// accepted means that the last request with credentials has succeeded.
+	accepted bool
+	// checked is the last time at which the credentials were tried without naming a repository.
+	checked time.Time
+	// refusal is set if the credentials themselves are wrong.
+	refusal refusal
 	// throttled is the server's last response with the header Retry-After. No request is sent before notBefore.
 	throttled error
 	notBefore time.Time
+}
+
+// repositoryState is what an account remembers about one repository.
+type repositoryState struct {
+	token token
+	// refusal is set if the credentials give no access to this repository.
+	refusal refusal
+	// Before noHeadUntil, tags are resolved by GET. See Repository.distrustHead.
+	noHeadUntil time.Time
+}
+
+// refusal is a server's response to a login. Before the time until, it is returned in place of another login.
+type refusal struct {
+	err   error
+	until time.Time
+}
+
+func newRefusal(err error) refusal { return refusal{err: err, until: time.Now().Add(refusedFor)} }
+
+// current returns the refusal's error, or nil if it has expired.
+func (r refusal) current() error {
+	if time.Now().Before(r.until) {
+		return r.err
+	}
+	return nil
 }
 
 // token is the value of an Authorization header.
 type token struct {
 	header          string
 	issued, expires time.Time
+	// accepted means that a request with the token has succeeded.
+	accepted bool
 }
 
 func newAccount() *account {
-	return &account{loggingIn: make(chan struct{}, 1), tokens: make(map[string]token)}
+	return &account{
+		loggingIn:    make(chan struct{}, 1),
+		trying:       make(chan struct{}, 1),
+		repositories: make(map[string]repositoryState),
+	}
 }
 
 func (a *account) read() accountState {
@@ -71,24 +104,21 @@ func (a *account) update(change func(*accountState)) {
 	change(&a.state)
 }
 
-// token returns the token for a repository, or the zero value if there is no valid one.
-func (a *account) token(path string) token {
+func (a *account) repository(path string) repositoryState {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if t := a.tokens[path]; time.Now().Before(t.expires) {
-		return t
-	}
-	return token{}
+	return a.repositories[path]
 }
 
-func (a *account) keepToken(path string, t token) {
+func (a *account) updateRepository(path string, change func(*repositoryState)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.tokens, func(_ string, old token) bool { return time.Now().After(old.expires) })
-	if len(a.tokens) >= maxTokens {
-		clear(a.tokens)
+	state, known := a.repositories[path]
+	if !known && len(a.repositories) >= maxRepositories {
+		clear(a.repositories)
 	}
-	a.tokens[path] = t
+	change(&state)
+	a.repositories[path] = state
 }
 
 // obey records the header Retry-After of a response that has caused err. It adds a random delay, so that the nodes of a

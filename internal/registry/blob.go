@@ -42,7 +42,7 @@ func (r *Repository) copyBlob(ctx context.Context, to io.Writer, d Descriptor, i
 	if isConfig {
 		b.limit = maxDocument
 	}
-	return r.run(ctx, operation{try: b.try, patience: layerPatience, progress: b.progress, isBlob: true})
+	return r.run(ctx, operation{try: b.try, patience: layerPatience, blob: b})
 }
 
 // blobCopy is the state of one blob's download, which lasts across tries.
@@ -54,23 +54,15 @@ type blobCopy struct {
 	abort context.CancelCauseFunc
 	limit int64
 
-	// written is the number of bytes that the writer has got. noted is its value when progress last returned true.
-	written, noted atomic.Int64
-	stallAfter     time.Duration
+	// written is the number of bytes that the writer has got.
+	written atomic.Int64
+	// endedAt is the value of written when a response last seemed to end too early.
+	endedAt    int64
+	stallAfter time.Duration
 	// noRange means that a server has mishandled the header Range.
 	noRange bool
 	// verified means that the whole blob has arrived and has matched its digest.
 	verified bool
-}
-
-// progress implements operation.progress.
-func (b *blobCopy) progress() bool {
-	written := b.written.Load()
-	if written-b.noted.Load() < worthResuming {
-		return false
-	}
-	b.noted.Store(written)
-	return true
 }
 
 // try implements operation.try. It requests the rest of the blob.
@@ -93,8 +85,14 @@ func (b *blobCopy) try(ctx context.Context, s *server, watched *outage.Request) 
 	}
 	// Only a response with a length and without a range shows by itself that it has the blob's end.
 	mayBeCut := resp.ContentLength < 0 || resp.StatusCode == http.StatusPartialContent
-	if err == nil && mayBeCut && !b.verified && b.written.Load() < b.wanted.Size {
+	written := b.written.Load()
+	// If two responses end at the same offset, the manifest's size is wrong.
+	if err == nil && mayBeCut && !b.verified && written < b.wanted.Size && written != b.endedAt {
+		b.endedAt = written
 		return io.ErrUnexpectedEOF
+	}
+	if err != nil && !sameServer(resp.Request.URL, s.Host) && !errors.As(err, new(*Error)) {
+		return errRedirected
 	}
 	return err
 }
@@ -125,7 +123,7 @@ func (b *blobCopy) request(ctx context.Context, s *server) (_ *http.Response, st
 		return nil, 0, b.target.Damaged("lacks a layer or the configuration", err)
 	case err != nil:
 		return nil, 0, err
-	case resp.StatusCode == http.StatusOK || !ranged:
+	case resp.StatusCode != http.StatusPartialContent || !ranged:
 		return resp, 0, nil
 	}
 	start = offset

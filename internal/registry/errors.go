@@ -201,8 +201,8 @@ func (s *server) explainConnection(err error) *Error {
 		return t.Unavailable("its response does not look like a registry's: check the registry's name", err)
 	case wrongContent:
 		return t.Down("it sends something other than what was requested, such as a maintenance page", err)
-	case errors.Is(err, errRedirected):
-		return t.Down(errRedirected.Error(), err)
+	case errors.Is(err, errRedirected), errors.Is(err, errHiddenRealm), errors.Is(err, errNoBackend):
+		return t.Down(err.Error(), err)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return t.Down("it refuses connections", err)
 	case errors.Is(err, errNoResponse), isNetwork && timeout.Timeout():

@@ -19,13 +19,19 @@ const (
 	// checkTokenWithin is the maximum age of a token with which Resolve checks a caller's access. Some tokens are valid
 	// for hours, and would hide that the caller's password was revoked.
 	checkTokenWithin = 30 * time.Second
+	// noHeadFor is how long a repository's tags are resolved by GET after HEAD has given a wrong digest.
+	noHeadFor = 5 * time.Minute
 	// maxCachedManifest is the size in bytes up to which a Client keeps a manifest.
 	maxCachedManifest = 64 << 10
-
-	acceptManifests = "application/vnd.docker.distribution.manifest.v2+json, " +
-		"application/vnd.docker.distribution.manifest.list.v2+json, " +
-		"application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json"
 )
+
+// manifestTypes lists the media types of the manifests and indexes that this package can read.
+var manifestTypes = []string{
+	"application/vnd.docker.distribution.manifest.v2+json",
+	"application/vnd.docker.distribution.manifest.list.v2+json",
+	"application/vnd.oci.image.manifest.v1+json",
+	"application/vnd.oci.image.index.v1+json",
+}
 
 // ErrResolveAgain is wrapped by an error of Repository.Image if the registry does not serve the digest that it has
 // named for a tag. Another call of Resolve may then give a digest that works.
@@ -54,11 +60,17 @@ type Descriptor struct {
 	URLs []string `json:"urls"`
 }
 
-// Resolve returns the digest of the Target's image. Success proves that the caller may pull the image. Where the
-// registry allows it, Resolve uses only a HEAD request, which does not count as a pull.
+// Resolved is the result of Repository.Resolve.
+type Resolved struct {
+	Digest string
+	// Counted means that the registry may have counted the request as a pull. It does not if it supports HEAD.
+	Counted bool
+}
+
+// Resolve returns the digest of the Target's image. Success proves that the caller may pull the image.
 //
 // Resolve retries for outage.FailingFor if retry is set, and tries only once otherwise.
-func (r *Repository) Resolve(ctx context.Context, retry bool) (resolved string, _ error) {
+func (r *Repository) Resolve(ctx context.Context, retry bool) (resolved Resolved, _ error) {
 	op := operation{byTag: !isDigest(r.target.Reference)}
 	if retry {
 		op.patience = outage.FailingFor
@@ -71,23 +83,23 @@ func (r *Repository) Resolve(ctx context.Context, retry bool) (resolved string, 
 	return resolved, err
 }
 
-func (r *Repository) resolveAt(ctx context.Context, s *server) (string, error) {
+func (r *Repository) resolveAt(ctx context.Context, s *server) (Resolved, error) {
 	reference := r.target.Reference
-	if !s.account.read().badHead {
+	if time.Now().After(s.account.repository(r.target.Path).noHeadUntil) {
 		resp, err := s.send(ctx, r.manifestRequest(http.MethodHead, reference, checkTokenWithin))
 		if err != nil && !mayDifferForGet(err) {
-			return "", err
+			return Resolved{}, err
 		}
 		if err == nil {
 			discard(resp)
 			named := resp.Header.Get("Docker-Content-Digest")
 			if isDigest(named) && (named == reference || !isDigest(reference)) {
-				return named, nil
+				return Resolved{Digest: named}, nil
 			}
 		}
 	}
-	_, resolved, err := r.getManifest(ctx, s, reference, checkTokenWithin)
-	return resolved, err
+	_, computed, err := r.getManifest(ctx, s, reference, checkTokenWithin)
+	return Resolved{Digest: computed, Counted: true}, err
 }
 
 // mayDifferForGet reports whether a GET request may succeed although HEAD has failed with err. Proxies and registries
@@ -97,14 +109,16 @@ func mayDifferForGet(err error) bool {
 	if !responded || errors.As(err, new(loginError)) {
 		return false
 	}
-	return failed.status != http.StatusTooManyRequests && (failed.retryAfter == 0 || !failed.temporary())
+	return failed.retryAfter == 0 || !failed.temporary()
 }
 
 func (r *Repository) manifestRequest(method, reference string, tokenWithin time.Duration) request {
+	// Some registries read only the first line of the header, and others expect one type on each line.
+	accept := append([]string{strings.Join(manifestTypes, ", ")}, manifestTypes...)
 	return request{
 		method:      method,
 		path:        "/" + r.target.Path + "/manifests/" + reference,
-		header:      http.Header{"Accept": {acceptManifests}},
+		header:      http.Header{"Accept": accept},
 		tokenWithin: tokenWithin,
 	}
 }
@@ -167,14 +181,15 @@ func (r *Repository) manifest(ctx context.Context, wanted string) (m manifest, _
 
 // distrustHead handles the failure to read the manifest whose digest Resolve has returned. Some proxies name a wrong
 // digest in their response to HEAD, or serve manifests only by their tags. If that may be the cause, distrustHead makes
-// Resolve use GET from now on, and adds ErrResolveAgain to the error.
+// Resolve use GET for noHeadFor, and adds ErrResolveAgain to the error.
 func (r *Repository) distrustHead(err error) error {
 	failure, ok := errors.AsType[*Error](err)
 	if !ok || isDigest(r.target.Reference) || !failure.Repairable && !hasStatus(err, http.StatusNotFound) {
 		return err
 	}
+	until := time.Now().Add(noHeadFor)
 	for _, s := range r.servers {
-		s.account.update(func(a *accountState) { a.badHead = true })
+		s.account.updateRepository(r.target.Path, func(state *repositoryState) { state.noHeadUntil = until })
 	}
 	again := *failure
 	again.Err = ErrResolveAgain

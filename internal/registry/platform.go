@@ -71,7 +71,9 @@ func (p platform) rank(node platform) int {
 // CheckPlatform returns an error unless an image for the platform image can run on the platform node. Both have the
 // form "linux/amd64". Like Docker Engine, it accepts an image whose architecture is missing or unknown.
 func CheckPlatform(image, node string) error {
-	if parsePlatform(image).rank(parsePlatform(node)) == noMatch {
+	own, nodes := parsePlatform(image), parsePlatform(node)
+	// Docker Engine 20.10 crashes on an operating system that is spelt "Linux".
+	if own.rank(nodes) == noMatch || cmp.Or(own.OS, nodes.OS) != nodes.OS {
 		return fmt.Errorf("it is for %s and this node is %s", Clean(image), node)
 	}
 	return nil

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"net/http"
+	"net"
 	"slices"
 	"time"
 
@@ -20,7 +20,8 @@ const (
 	// at which no registry is known.
 	doubtfulFor = 1500 * time.Millisecond
 	// mirrorWithin is how long a mirror may take for a small document before the next server is asked.
-	mirrorWithin = 8 * time.Second
+	// slowMirrorWithin is a mirror's time limit if the registry can't be reached.
+	mirrorWithin, slowMirrorWithin = 8 * time.Second, 2 * time.Minute
 )
 
 // Repository reads the image of one Target. Its methods are safe for concurrent use. Their errors have the type *Error
@@ -29,15 +30,15 @@ type Repository struct {
 	client  *Client
 	target  Target
 	servers []*server
+	// avoidMirrors is set by WithoutMirrors.
+	avoidMirrors bool
 }
 
-// WithoutMirrors returns a Repository that asks the registry before its mirrors. Use it after a mirror may have sent
-// corrupt data.
+// WithoutMirrors returns a Repository that uses mirrors only if this node can't use the registry at all. Call it after
+// a mirror may have sent corrupt data.
 func (r *Repository) WithoutMirrors() *Repository {
 	other := r.client.Open(r.target)
-	for _, s := range other.servers[:len(other.servers)-1] {
-		s.slow.Store(true)
-	}
+	other.avoidMirrors = true
 	return other
 }
 
@@ -45,36 +46,45 @@ func (r *Repository) WithoutMirrors() *Repository {
 type operation struct {
 	// try reads from one server. It calls outage.Request.Received for each piece of a blob.
 	try func(ctx context.Context, s *server, watched *outage.Request) error
-	// patience is how long failures are retried. It begins again whenever progress returns true.
+	// patience is how long failures are retried. It begins again whenever a blob has gained worthResuming bytes.
 	patience time.Duration
-	// progress is optional. It reports whether the tries have gained data since its last call.
-	progress func() bool
-	isBlob   bool
+	// blob is set if the operation downloads a blob.
+	blob *blobCopy
 	// byTag means that the operation asks which image a tag points to.
 	byTag bool
+}
+
+// written returns how many bytes of the operation's blob have arrived.
+func (op operation) written() int64 {
+	if op.blob == nil {
+		return 0
+	}
+	return op.blob.written.Load()
 }
 
 // run tries an operation until it succeeds, fails for good, or has failed for longer than its patience.
 func (r *Repository) run(ctx context.Context, op operation) error {
 	limit := outage.SilentFor
-	if op.isBlob {
+	if op.blob != nil {
 		limit = outage.StalledFor
 	}
 	watched := outage.Begin(ctx, limit, r.target.Silent)
 	defer watched.End()
 
 	var failing time.Time
+	var writtenBefore int64
 	pause := firstPause
-	for round := 0; ; round++ {
-		failure := r.tryServers(ctx, op, watched, round == 0)
+	for {
+		failure := r.tryServers(ctx, op, watched)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if failure == nil {
 			return nil
 		}
-		if op.progress != nil && op.progress() || round == 0 {
+		if failing.IsZero() || op.written()-writtenBefore >= worthResuming {
 			failing = time.Now()
+			writtenBefore = op.written()
 			pause = firstPause
 		}
 		retryAt := time.Now().Add(pause/2 + rand.N(pause))
@@ -94,66 +104,94 @@ func (r *Repository) run(ctx context.Context, op operation) error {
 
 // patienceWith returns how long the operation is retried after a failure.
 func (op operation) patienceWith(failure *Error) time.Duration {
+	// The registry has just served the manifest, so its refusal of a blob may be a glitch.
+	refusedBlob := op.blob != nil && errors.As(failure, new(*statusError))
 	switch {
 	case failure.Blame == task.BlameSource:
 		return op.patience
-	case failure.Blame == task.BlameAddress, failure.Repairable:
+	case failure.Blame == task.BlameAddress, failure.Repairable, refusedBlob:
 		return min(op.patience, doubtfulFor)
 	}
 	return 0
 }
 
+// registry returns the server that is not a mirror.
+func (r *Repository) registry() *server { return r.servers[len(r.servers)-1] }
+
 // notBefore returns the earliest time at which the registry itself accepts the caller's requests again.
 func (r *Repository) notBefore() time.Time {
-	return r.servers[len(r.servers)-1].account.read().notBefore
+	return r.registry().account.read().notBefore
 }
 
-// tryServers tries an operation once on each server until one succeeds, and then returns nil.
-//
-// In the first round, a mirror has a time limit, and is left out if it was slow before. Later rounds wait for the
-// mirrors, because the registry has failed too.
-func (r *Repository) tryServers(ctx context.Context, op operation, watched *outage.Request, first bool) *Error {
+// tryServers tries an operation on each server until one succeeds, and then returns nil. The mirrors come first, each
+// with a time limit. A mirror that has been too slow comes after the registry, in case this node can reach nothing
+// else.
+func (r *Repository) tryServers(ctx context.Context, op operation, watched *outage.Request) *Error {
 	var failures []*Error
-	for i, s := range r.servers {
-		limited := first && i < len(r.servers)-1
-		if op.byTag && s.NoTags || limited && s.slow.Load() {
-			continue
+	succeeds := func(s *server, within time.Duration) bool {
+		if op.byTag && s.NoTags {
+			return false
 		}
-		err := tryServer(ctx, op, s, watched, limited)
-		if err == nil {
+		err := tryServer(ctx, op, s, watched, within)
+		if err != nil {
+			r.client.cfg.Log.Debug("a request has failed", "server", s.Host, "image", r.target.Name, "err", Clean(err.Error()))
+			failures = append(failures, s.explain(ctx, err))
+		}
+		return err == nil
+	}
+	mirrors := r.servers[:len(r.servers)-1]
+	within := mirrorWithin
+	if op.blob != nil {
+		within = outage.StalledFor - mirrorWithin
+	}
+	for _, s := range mirrors {
+		if !r.avoidMirrors && !s.slow.Load() && succeeds(s, within) {
 			return nil
 		}
-		failure := s.explain(ctx, err)
-		r.client.cfg.Log.Debug("a request for an image has failed", "server", s.Host, "image", r.target.Name, "err", failure)
-		failures = append(failures, failure)
+	}
+	if succeeds(r.registry(), 0) {
+		return nil
 	}
 	if len(failures) == 0 {
 		return r.target.Unavailable("its hosts.toml allows no server to resolve tags; name the image by its digest", nil)
 	}
-	// The registry's own failure counts, unless this node can't reach the registry at all and relies on mirrors.
-	last := failures[len(failures)-1]
-	telling := slices.IndexFunc(failures, func(f *Error) bool {
-		return f.Blame == task.BlameSource || f.Outcome != task.ImageUnavailable
-	})
-	if last.Outcome == task.ImageUnavailable && last.Blame != task.BlameSource && telling >= 0 {
-		return failures[telling]
+	own := failures[len(failures)-1]
+	if own.Outcome != task.ImageUnavailable || errors.As(own, new(*statusError)) && own.Blame == task.BlameSource {
+		return own // The registry responds, so it is the better source.
 	}
-	return last
+	for _, s := range mirrors {
+		if (r.avoidMirrors || s.slow.Load()) && succeeds(s, slowMirrorWithin) {
+			return nil
+		}
+	}
+	return mostTelling(own, failures)
 }
 
-// tryServer tries an operation on one server. If limited is set, the server must begin to deliver in time.
-func tryServer(ctx context.Context, op operation, s *server, watched *outage.Request, limited bool) error {
-	if !limited {
+// mostTelling chooses the failure to report. That is the registry's own, unless a mirror may succeed later, or the
+// registry's name does not exist for this node, which then relies on mirrors.
+func mostTelling(own *Error, all []*Error) *Error {
+	mayPass := slices.IndexFunc(all, func(f *Error) bool { return f.Blame == task.BlameSource })
+	aboutImage := slices.IndexFunc(all, func(f *Error) bool { return f.Outcome != task.ImageUnavailable })
+	switch {
+	case own.Blame == task.BlameSource:
+	case mayPass >= 0:
+		return all[mayPass]
+	case aboutImage >= 0 && errors.As(own, new(*net.DNSError)):
+		return all[aboutImage]
+	}
+	return own
+}
+
+// tryServer tries an operation on one server. If within is not 0, the server must begin to deliver in that time.
+func tryServer(ctx context.Context, op operation, s *server, watched *outage.Request, within time.Duration) error {
+	if within == 0 {
 		return op.try(ctx, s, watched)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	within := mirrorWithin
-	if op.isBlob {
-		within = outage.StalledFor - mirrorWithin
-	}
+	before := op.written()
 	timeout := time.AfterFunc(within, func() {
-		if op.progress == nil || !op.progress() {
+		if op.written() == before {
 			s.slow.Store(true)
 			cancel()
 		}
@@ -170,8 +208,8 @@ func tryServer(ctx context.Context, op operation, s *server, watched *outage.Req
 // registry refuses the credentials, the Error has the outcome task.ImageDenied. Error.Err tells the cause of any other
 // failure.
 func (r *Repository) LogIn(ctx context.Context) error {
-	s := r.servers[len(r.servers)-1]
-	resp, err := s.send(ctx, request{method: http.MethodGet, path: "/"})
+	s := r.registry()
+	resp, err := s.send(ctx, rootRequest)
 	if err == nil {
 		discard(resp)
 		return nil

@@ -30,6 +30,10 @@ type statusError struct {
 	// said holds the error codes and messages of the response. It is empty unless the body has a registry's format. The
 	// body of any other web server must not reach the caller.
 	said string
+	// challenge is the response's request for authentication, if it has one.
+	challenge challenge
+	// byRegistry means that the response has a registry's headers or body.
+	byRegistry bool
 	// redirected means that the response comes from another host, to which the registry has redirected the request.
 	redirected bool
 	// retryAfter is how long the response asks the client to wait, or 0.
@@ -43,6 +47,9 @@ func (e *statusError) refused() bool {
 	return e.status == http.StatusUnauthorized || e.status == http.StatusForbidden
 }
 
+// isBareNotFound reports whether the response is a status 404 that any web server could have sent.
+func (e *statusError) isBareNotFound() bool { return e.status == http.StatusNotFound && !e.byRegistry }
+
 // temporary reports whether the same request may succeed later.
 func (e *statusError) temporary() bool {
 	return e.status >= 500 || e.status == http.StatusTooManyRequests || e.status == http.StatusRequestTimeout
@@ -51,7 +58,14 @@ func (e *statusError) temporary() bool {
 // readStatusError describes and closes a failed response.
 func readStatusError(resp *http.Response) *statusError {
 	body, _ := readBody(resp, maxErrorBody, connectWithin) // The status is enough if the body can't be read.
-	return &statusError{status: resp.StatusCode, said: parseErrors(body), retryAfter: retryAfter(resp.Header)}
+	said := parseErrors(body)
+	return &statusError{
+		status:     resp.StatusCode,
+		said:       said,
+		challenge:  parseChallenge(resp.Header),
+		byRegistry: said != "" || isFromRegistry(resp.Header),
+		retryAfter: retryAfter(resp.Header),
+	}
 }
 
 // parseErrors returns the codes and messages of a registry's error response. It returns "" for any other body.

@@ -54,6 +54,9 @@ type request struct {
 	tokenWithin time.Duration
 }
 
+// rootRequest asks for the root of the API.
+var rootRequest = request{method: http.MethodGet, path: "/"}
+
 // exchange sends a request with an Authorization header, which may be empty. It returns a response of any status. If
 // the server is insecure, exchange finds out whether it speaks TLS.
 func (s *server) exchange(ctx context.Context, q request, authorization string) (*http.Response, error) {
@@ -121,7 +124,49 @@ func (s *server) exchangeOver(ctx context.Context, via route, q request, authori
 	if authorization != "" {
 		req.Header.Set("Authorization", authorization)
 	}
-	return s.follow(req, via, q.isBlob)
+	resp, err := s.follow(req, via, q.isBlob)
+	if err == nil && resp.StatusCode == http.StatusUnauthorized && !sameServer(resp.Request.URL, s.Host) {
+		return s.repeatWithToken(ctx, resp, via, q.isBlob)
+	}
+	return resp, err
+}
+
+// repeatWithToken handles a redirect to another registry that wants a token, as when a vendor's own domain leads to
+// Docker Hub. That registry gets only an anonymous token. If there is none, the result is the response refused.
+func (s *server) repeatWithToken(ctx context.Context, refused *http.Response, via route, isBlob bool) (
+	*http.Response, error) {
+	asked, req := parseChallenge(refused.Header), refused.Request
+	if !asked.bearer {
+		return refused, nil
+	}
+	// No path of a repository contains a space, so this key is not mistaken for one.
+	key := req.URL.Host + " " + asked.scope
+	t := s.account.repository(key).token
+	if time.Now().After(t.expires) {
+		var err error
+		t, err = s.requestToken(ctx, via, asked, Credentials{})
+		if err != nil {
+			return refused, nil
+		}
+		s.account.updateRepository(key, func(r *repositoryState) { r.token = t })
+	}
+	discard(refused)
+	req = req.Clone(ctx)
+	req.Header.Set("Authorization", t.header)
+	resp, err := s.follow(req, via, isBlob)
+	if err != nil {
+		return nil, errRedirected
+	}
+	return resp, nil
+}
+
+// sameServer reports whether a URL leads to host. A port that is the default of the URL's scheme may be left out.
+func sameServer(at *url.URL, host string) bool {
+	port := ":443"
+	if at.Scheme == "http" {
+		port = ":80"
+	}
+	return strings.EqualFold(strings.TrimSuffix(at.Host, port), strings.TrimSuffix(host, port))
 }
 
 // follow sends a request, and follows redirects. Only the request's own host gets credentials.
@@ -130,7 +175,7 @@ func (s *server) follow(req *http.Request, via route, isBlob bool) (*http.Respon
 	redirected := false
 	client := http.Client{Transport: guard{server: s, via: via, isBlob: isBlob}}
 	client.CheckRedirect = func(next *http.Request, earlier []*http.Request) error {
-		redirected = next.URL.Host != req.URL.Host
+		redirected = !sameServer(next.URL, req.URL.Host)
 		lostTLS := next.URL.Scheme != "https" && req.URL.Scheme == "https"
 		// Go would pass these headers to another port or to a subdomain.
 		if redirected || lostTLS {
@@ -211,7 +256,7 @@ func (s *server) hidden() bool { return s.client.private.Contains(s.Host) && !s.
 func (s *server) recognize(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
-	resp, err := s.exchangeOver(ctx, unverifiedTLS, request{method: http.MethodGet, path: "/"}, "")
+	resp, err := s.exchangeOver(ctx, unverifiedTLS, rootRequest, "")
 	if err == nil {
 		resp.Body.Close()
 	}

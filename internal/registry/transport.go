@@ -106,7 +106,8 @@ func (c *Client) transport(e Endpoint, unverified bool) *http.Transport {
 }
 
 // roundTrip sends a request, and repeats it on new connections while no response comes. The earlier requests stay open,
-// because a slow server looks the same as a dead connection. The first response or error is the result.
+// because a slow server looks the same as a dead connection. The first response or error is the result, except that
+// a repeated request can't make the original one fail.
 func roundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
 	type result struct {
 		resp *http.Response
@@ -138,14 +139,29 @@ func roundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
 	}
 
 	first := result{err: errNoResponse}
-	deadline := time.Now().Add(respondWithin)
-	for pause := firstRepeat; first.err == errNoResponse && time.Now().Before(deadline); {
-		start()
+	pause := firstRepeat
+	repeat := time.NewTimer(pause)
+	defer repeat.Stop()
+	deadline := time.After(respondWithin)
+	start()
+	for waiting := true; waiting; {
 		select {
-		case first = <-results:
-		case <-time.After(pause):
+		case next := <-results:
+			failed := next.err != nil || next.resp.StatusCode >= 500 || next.resp.StatusCode == http.StatusTooManyRequests
+			waiting = failed && next.try > 0
+			if !waiting {
+				first = next
+			} else if next.err == nil {
+				next.resp.Body.Close()
+				repeat.Reset(max(longestRepeat, retryAfter(next.resp.Header)))
+			}
+		case <-repeat.C:
 			t.CloseIdleConnections() // They are probably dead too.
+			start()
 			pause = min(2*pause, longestRepeat)
+			repeat.Reset(pause)
+		case <-deadline:
+			waiting = false
 		}
 	}
 	close(decided)

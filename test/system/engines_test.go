@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/fake/registry"
 	harness "ecs/test/harness/cluster"
@@ -28,14 +29,10 @@ func TestEachAgentHasItsOwnEngineAndDisk(t *testing.T) {
 		t.Logf("on %s: %s %s", agent, got.Outcome, got.Reason)
 		return got.Outcome == api.OutcomeExited
 	}
-	first.Reach(t, hub.Host)
-	cut := second.Reach(t, hub.Host)
-	cut()
-	if !runsOn("a1") || runsOn("a2") || first.Docker(t, "images", "-q", "--filter", "reference="+hub.Host+"/team/app") == "" {
-		t.Fatal("want the image only on the agent whose engine reaches the registry")
+	ours := "reference=" + task.StoredImagePrefix + "agents/*/*"
+	if !runsOn("a1") || first.Docker(t, "images", "-q", "--filter", ours) == "" || second.Docker(t, "images", "-q", "--filter", ours) != "" {
+		t.Fatal("want the image only in the engine of the agent that has run it")
 	}
-	second.Reach(t, hub.Host)
-	harness.Within(t, time.Minute, "a2 pulls the image", func() bool { return runsOn("a2") })
 
 	unfit := func() (names string) {
 		for _, n := range c.ListNodes(t) {

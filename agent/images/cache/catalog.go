@@ -205,7 +205,8 @@ func (c *Catalog) Has(matches func(repository, digest string) bool) bool {
 	})
 }
 
-// LastDigest returns the digest of the image that this node has last run for a reference to a registry, or "".
+// LastDigest returns the digest of the image that was most recently in use among those for a reference to a registry,
+// or "".
 func (c *Catalog) LastDigest(ref string) (digest string) {
 	var last time.Time
 	for _, image := range c.List(nil) {

@@ -115,6 +115,15 @@ func (e *engineImages) usePulled(q Query, found runtime.StoredImage) {
 	image.touch(q.Ref)
 }
 
+// protect keeps the Collector from removing an image soon, because a load reuses its layers.
+func (e *engineImages) protect(handle string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if image := e.entries[handle]; image != nil {
+		image.Used = time.Now()
+	}
+}
+
 // list does the work of Catalog.List. users is as in isRunning.
 func (e *engineImages) list(users map[string][]string) (all []Image) {
 	e.mu.Lock()

@@ -34,7 +34,7 @@ type Load struct {
 }
 
 // BeginLoad records that an image is about to be loaded into the engine, and finds the layers that it can reuse. The
-// caller must call End. Only one Load of an image may be in progress at a time.
+// caller must call End.
 //
 // contents and base are used for a stored image only. contents lists the content digests of its layers. base lists the
 // digests of those of its lowest layers that the engine has as part of the owner's image from another source.
@@ -58,7 +58,7 @@ func (c *Catalog) BeginLoad(ctx context.Context, q Query, layers []Layer, conten
 	}
 	image := e.entries[l.Tag]
 	l.OnlyVerify = image != nil && image.Complete && q.Repository() != ""
-	if !l.OnlyVerify {
+	if !l.OnlyVerify && (image == nil || image.fetching == 0) {
 		image = &entry{Name: q.Name, Owner: q.Owner, Layers: slices.Clone(layers), Contents: contents}
 		e.entries[l.Tag] = image
 	}
@@ -137,8 +137,19 @@ func (l *Load) reusePulled(ctx context.Context, c *Catalog) {
 		for _, id := range found.DiffIDs {
 			other.Layers = append(other.Layers, Layer{ID: id, Downloaded: true})
 		}
-		l.reuseFrom(other)
+		if l.sharedWith(other) > l.Reuse.Layers {
+			l.reuseFrom(other)
+			c.engine.protect(image.Handle)
+		}
 	}
+}
+
+// Overtaken reports whether another Load has completed the image. It then sets OnlyVerify.
+func (l *Load) Overtaken() bool {
+	l.images.mu.Lock()
+	defer l.images.mu.Unlock()
+	l.OnlyVerify = l.images.entries[l.Tag].Complete
+	return l.OnlyVerify
 }
 
 // End records the result of the Load. loaded is the image as the engine shows it, or nil if the load has failed. The

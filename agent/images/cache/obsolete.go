@@ -11,10 +11,15 @@ import (
 const keepReplaced = 24 * time.Hour
 
 // RemoveUseless removes the images that are damaged or incomplete. It also removes each unpacked layer that belongs to
-// no image and has been unused for keepReplaced.
+// no image and has been unused for keepReplaced. It forgets the foreign images that have left the engine.
 func (c *Collector) RemoveUseless(ctx context.Context) {
 	cfg := c.catalog.cfg
 	cfg.Unpacked.Retire(cfg.Damage.DamagedDirs()...)
+	for _, image := range c.catalog.engine.list(nil) {
+		if image.Foreign {
+			c.catalog.confirm(ctx, image.Handle)
+		}
+	}
 	c.alone(ctx, func() {
 		for _, image := range c.list() {
 			unused := time.Since(image.Used)

@@ -54,7 +54,7 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 	} else if dirsDiffer && image.pending == nil {
 		// The layers have moved to new directories, so the image was pulled again, for example by an operator. Start a
 		// new record, because the checksums of the old directories no longer apply.
-		image = &imageRecord{Name: image.Name, Digest: image.Digest, dirs: dirs}
+		image = &imageRecord{Name: image.Name, Aliases: image.Aliases, Digest: image.Digest, dirs: dirs}
 		d.images[id] = image
 	}
 	if image.dirs != nil && time.Now().After(image.due) {

@@ -36,8 +36,10 @@ type Layer struct {
 // imageRecord is what a Detector knows about one image. Its exported fields are stored on disk as JSON.
 type imageRecord struct {
 	// Name is the image's name in the node's image cache (package images).
-	Name   string `json:"name"`
-	Digest string `json:"digest"`
+	Name string `json:"name"`
+	// Aliases lists further names of the image. Docker gives equal images the same id, whatever their source.
+	Aliases []string `json:"aliases,omitempty"`
+	Digest  string   `json:"digest"`
 	// Began and Ended are the times at which the image's download began and ended.
 	Began, Ended time.Time
 	Layers       []Layer `json:"layers"`
@@ -101,17 +103,23 @@ func (d *Detector) Fetched(id, name, digest string, began time.Time) {
 	d.Forget(name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.images[id] == nil {
-		d.images[id] = &imageRecord{Name: name, Digest: digest, Began: began, Ended: time.Now()}
+	if image := d.images[id]; image != nil {
+		image.Aliases = append(image.Aliases, name)
+		return
 	}
+	d.images[id] = &imageRecord{Name: name, Digest: digest, Began: began, Ended: time.Now()}
 }
 
-// Forget drops the record of an image that was removed from the node.
+// Forget drops a name of an image that was removed from the node. The record goes with its last name.
 func (d *Detector) Forget(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, image := range d.images {
-		if image.Name == name {
+		image.Aliases = slices.DeleteFunc(image.Aliases, func(alias string) bool { return alias == name })
+		if image.Name == name && len(image.Aliases) > 0 {
+			image.Name = image.Aliases[0]
+			image.Aliases = image.Aliases[1:]
+		} else if image.Name == name {
 			delete(d.images, id)
 			if image.pending != nil {
 				close(image.pending.done)
@@ -129,7 +137,7 @@ func (d *Detector) IDOf(ref string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, image := range d.images {
-		if image.Name == ref || image.Digest == ref {
+		if image.Name == ref || image.Digest == ref || slices.Contains(image.Aliases, ref) {
 			return id
 		}
 	}
@@ -170,6 +178,7 @@ func (d *Detector) DamagedWith(id string) (names []string) {
 		isSharedDamage := func(dir string) bool { return d.damaged[dir] && slices.Contains(other.dirs, dir) }
 		if slices.ContainsFunc(image.dirs, isSharedDamage) {
 			names = append(names, other.Name)
+			names = append(names, other.Aliases...)
 		}
 	}
 	return names

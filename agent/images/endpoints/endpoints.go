@@ -41,7 +41,9 @@ type Settings struct {
 // Of returns the servers for a registry, such as "docker.io", in the order in which they are tried. It reads the
 // certificates every time, as the engine does, so new ones need no restart. It fails if they can't be read.
 func (s Settings) Of(name string) (all []registry.Endpoint, _ error) {
-	if configured := s.fromHostsFile(name); configured != nil {
+	// Like the engine, the agent uses registry-mirrors only if no hosts.toml lists other mirrors.
+	configured := s.fromHostsFile(name)
+	if len(configured) > 1 {
 		return configured, nil
 	}
 	if name == registry.DockerHub {
@@ -53,6 +55,9 @@ func (s Settings) Of(name string) (all []registry.Endpoint, _ error) {
 			}
 			all = append(all, e)
 		}
+	}
+	if configured != nil {
+		return append(all, configured...), nil
 	}
 	own, err := s.endpoint(name, hostOf(name))
 	return append(all, own), err

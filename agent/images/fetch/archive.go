@@ -32,9 +32,9 @@ const (
 	layersAhead, maxAhead = 8, 4 << 20
 )
 
-// errSizeCorrected means that a registry's manifest has stated a wrong size for a sound layer. The archive now has the
-// right size, but must be written again, because a tar states the size of a file before its content.
-var errSizeCorrected = errors.New("a layer has another size than its manifest states")
+// errWrongSize means that a registry's manifest states a wrong size for a sound layer. The archive must be corrected and
+// written again, because a tar states the size of a file before its content.
+var errWrongSize = errors.New("a layer does not have the size that its manifest states")
 
 // descriptor refers to a file of an OCI image layout.
 type descriptor struct {
@@ -54,8 +54,10 @@ type archive struct {
 	noZstd bool
 	// arrived counts the bytes that the current call of write has downloaded.
 	arrived counter
-	// corrected holds the indexes of the layers whose size has been corrected.
-	corrected []int
+	// corrected is set once correctSizes has been called.
+	corrected bool
+	// mayComplete is called after all layers have been written and verified. If it fails, the archive stays incomplete.
+	mayComplete func(context.Context) error
 }
 
 // isPlain reports whether the engine gets a layer without its compression. Engines recognize that by the content.
@@ -76,6 +78,9 @@ func (a *archive) describe(l Layer) descriptor {
 func (a *archive) write(ctx context.Context, to io.Writer) error {
 	w := &tarWriter{out: tar.NewWriter(to)}
 	if err := a.writeLayers(ctx, w); err != nil {
+		return err
+	}
+	if err := a.mayComplete(ctx); err != nil {
 		return err
 	}
 
@@ -132,7 +137,6 @@ func (a *archive) config() ([]byte, error) {
 // pendingLayer is a layer that an archive needs.
 type pendingLayer struct {
 	Layer
-	index int
 	// early is closed when a download into memory has ended. It is nil if the layer is downloaded in its turn.
 	early   chan struct{}
 	content bytes.Buffer
@@ -175,7 +179,7 @@ func (a *archive) pendingLayers() (pending []*pendingLayer) {
 	for i, l := range a.recipe.Layers {
 		same := func(p *pendingLayer) bool { return p.Digest == l.Digest && p.DiffID == l.DiffID }
 		if i >= a.load.Reuse.Layers && !slices.ContainsFunc(pending, same) {
-			pending = append(pending, &pendingLayer{Layer: l, index: i})
+			pending = append(pending, &pendingLayer{Layer: l})
 		}
 	}
 	return pending
@@ -197,16 +201,26 @@ func (a *archive) writeLayer(ctx context.Context, w *tarWriter, p *pendingLayer,
 	if p.err != nil || p.size == d.Size {
 		return p.err
 	}
-	if p.Blob != "" || slices.Contains(a.corrected, p.index) {
-		return fmt.Errorf("%w (it does not have the size that its manifest states)", unpack.ErrInvalid)
+	if p.Blob != "" || a.corrected {
+		return fmt.Errorf("%w (%v)", unpack.ErrInvalid, errWrongSize)
 	}
-	a.corrected = append(a.corrected, p.index)
-	for i, l := range a.recipe.Layers {
-		if l.Digest == p.Digest {
-			a.recipe.Layers[i].Bytes = p.size
+	return errWrongSize
+}
+
+// correctSizes downloads all layers that the engine lacks, only to find out their sizes.
+func (a *archive) correctSizes(ctx context.Context) error {
+	a.corrected = true
+	budget := &unpack.Budget{Bytes: a.recipe.MaxUnpacked}
+	for i := a.load.Reuse.Layers; i < len(a.recipe.Layers); i++ {
+		l := &a.recipe.Layers[i]
+		size, err := a.download(ctx, io.Discard, *l, budget)
+		if err != nil {
+			return err
 		}
+		l.Bytes = size
+		l.Unpacked = max(l.Unpacked, size)
 	}
-	return errSizeCorrected
+	return nil
 }
 
 // download writes a layer as the archive needs it, and returns its real size. It writes no more bytes than the archive

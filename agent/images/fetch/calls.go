@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -54,6 +55,8 @@ type Waiter struct {
 	// Progress is optional, and is as in images.Request.
 	Progress func(done, total int64)
 	Patience Patience
+	// BlamesSource makes a deadline that passes while the source is in trouble count as an outage, not as a timeout.
+	BlamesSource bool
 }
 
 // Patience says when a caller leaves a call whose source does not work. See outage.Monitor.Check.
@@ -102,6 +105,9 @@ func (c *call[V]) await(ctx context.Context, w Waiter) error {
 		case <-c.done:
 			return nil
 		case <-ctx.Done():
+			if w.BlamesSource && ctx.Err() == context.DeadlineExceeded {
+				return cmp.Or(c.monitor.Suspect(), ctx.Err())
+			}
 			return ctx.Err()
 		case <-tick.C:
 		}

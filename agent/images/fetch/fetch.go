@@ -23,7 +23,6 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/unpackstore"
 	"ecs/agent/runtime/unpackstore/unpack"
-	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -104,13 +103,12 @@ type callKey struct {
 type limits struct {
 	turns *turns
 	space space
-	// locks keeps two downloads from fetching the same layer or image at once.
-	locks *shares.Turns
+	locks *locks
 }
 
 // New returns a Fetcher. The caller must call Close.
 func New(cfg Config) *Fetcher {
-	shared := limits{turns: &turns{each: cfg.Concurrency}, space: space{cfg.Disk}, locks: shares.NewTurns(1)}
+	shared := limits{turns: &turns{each: cfg.Concurrency}, space: space{cfg.Disk}, locks: new(locks)}
 	return &Fetcher{
 		cfg:      cfg,
 		unpacker: &unpacker{limits: shared, store: cfg.Unpacked, damage: cfg.Damage},

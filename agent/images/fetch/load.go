@@ -9,6 +9,7 @@ import (
 
 	"ecs/agent/images/cache"
 	"ecs/agent/runtime"
+	"ecs/internal/shares"
 )
 
 // These constants say how long Docker may continue to load an image. loadGrace counts from the cancellation of the
@@ -24,16 +25,21 @@ const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 type loader struct {
 	limits
 	cfg Config
+	// tags has a lock for each tag, which is held while the engine creates the image.
+	tags *shares.Turns
 	// aborted is the parent context of the requests to the engine. abort cancels it when the agent stops.
 	aborted context.Context
 	abort   context.CancelFunc
 }
 
 func newLoader(cfg Config, shared limits) *loader {
-	l := &loader{limits: shared, cfg: cfg}
+	l := &loader{limits: shared, cfg: cfg, tags: shares.NewTurns(1)}
 	l.aborted, l.abort = context.WithCancel(context.Background())
 	return l
 }
+
+// errOvertaken ends an archive whose layers are all verified, because another owner has loaded the image meanwhile.
+var errOvertaken = errors.New("the engine already has the image")
 
 // refusedError means that Docker has refused an image archive, perhaps before reading all of it.
 type refusedError struct{ error }
@@ -54,7 +60,7 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 	if len(r.Layers) > 0 {
 		lowest = cmp.Or(r.Layers[0].Blob, r.Layers[0].Content)
 	}
-	unlockBase, err := l.locks.Await(ctx, "base "+o.Owner+" "+lowest)
+	unlockBase, err := l.locks.take(ctx, "base "+o.Owner+" "+lowest, job)
 	if err != nil {
 		return image, 0, err
 	}
@@ -64,12 +70,6 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 		return image, 0, err
 	}
 	defer end()
-	// Another owner may be loading the same image. This lock comes last, so that its holder waits for no turn.
-	unlockImage, err := l.locks.Await(ctx, "image "+o.Name)
-	if err != nil {
-		return image, 0, err
-	}
-	defer unlockImage()
 	if image, err := l.cfg.Catalog.Find(ctx, o.Query); !errors.Is(err, runtime.ErrNoImage) {
 		return image, 0, err
 	}
@@ -82,6 +82,22 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 		unlockBase()
 	}
 	a := &archive{recipe: r, load: load, noZstd: engine.NoZstd}
+	// Owners may download the same image at once, so that none waits for another's credentials. Only the first one to
+	// finish creates the image, because a second load would replace it.
+	unlockTag := func() {}
+	defer func() { unlockTag() }()
+	a.mayComplete = func(ctx context.Context) error {
+		unlockTag()
+		unlock, err := l.tags.Await(ctx, load.Tag)
+		if err != nil {
+			return err
+		}
+		unlockTag = unlock
+		if load.Overtaken() {
+			return errOvertaken
+		}
+		return nil
+	}
 	image, err = l.complete(ctx, o, job, a)
 	if err != nil {
 		load.End(nil)
@@ -112,14 +128,17 @@ func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Orig
 func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (runtime.StoredImage, error) {
 	for {
 		err := l.reserveAndSend(ctx, o, job, a)
-		if err == nil {
+		if err == nil || errors.Is(err, errOvertaken) {
 			break
 		}
 		refused := errors.As(err, new(refusedError))
 		switch {
 		case ctx.Err() != nil:
 			return runtime.StoredImage{}, err
-		case errors.Is(err, errSizeCorrected):
+		case errors.Is(err, errWrongSize):
+			if err := a.correctSizes(ctx); err != nil {
+				return runtime.StoredImage{}, err
+			}
 		case refused && a.load.Reuse.Layers > 0:
 			// Somebody may have removed the layers that the archive has left out.
 			a.load.Reuse = cache.Reuse{}

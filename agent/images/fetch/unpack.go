@@ -81,7 +81,7 @@ func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base 
 	}
 	job.meter.Store(new(func() (done, total int64) { return u.progress(lacking) }))
 	for _, c := range lacking {
-		c.release, err = u.locks.Await(ctx, c.name)
+		c.release, err = u.locks.take(ctx, c.name, job)
 		if err != nil {
 			return runtime.StoredImage{}, 0, err
 		}

@@ -14,6 +14,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container"
+	"ecs/internal/task"
 )
 
 // maxConfigs limits the cache of image settings.
@@ -101,7 +102,7 @@ func (s *Images) LookUp(ctx context.Context, name string) (runtime.StoredImage, 
 		return runtime.StoredImage{}, fmt.Errorf("inspect image %s: %w", name, err)
 	}
 	stored := runtime.StoredImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size,
-		Tagged: slices.ContainsFunc(found.RepoTags, isTag), DiffIDs: found.RootFS.Layers}
+		Tagged: slices.ContainsFunc(found.RepoTags, isOperatorsTag), DiffIDs: found.RootFS.Layers}
 	if found.Variant != "" {
 		stored.Platform += "/" + found.Variant
 	}
@@ -162,6 +163,9 @@ func (s *Images) listImages(ctx context.Context) (found []image.Summary, err err
 // isTag reports whether an entry of RepoTags is a tag. The containerd image store has
 // references with digests there, too.
 func isTag(ref string) bool { return ref != "<none>:<none>" && !strings.Contains(ref, "@") }
+
+// isOperatorsTag reports whether an entry of RepoTags is a tag that no agent has made.
+func isOperatorsTag(ref string) bool { return isTag(ref) && !task.IsStoredImage(ref) }
 
 // DropPartial frees the layers that cancelled pulls have left, which the containerd image store keeps for eight hours. Any
 // prune does that, and the filter of this one matches no image. It may make a running pull fail.
