@@ -115,8 +115,8 @@ func waiting(sn *state.Snapshot, usual task.Capacity, now time.Time) []wanted {
 	outages := failedstart.View{Memory: NewFailures(), Snapshot: sn, Now: now}
 	outages.Memory.Restore(firstPending(sn), now)
 	for t := range firstPending(sn) {
-		_, inOutage := outages.WaitOf(t)
-		if inOutage || !common.has(sn, t) || !ceilings.take(sn, t) {
+		wait, _ := outages.WaitOf(t)
+		if wait.Shared || !common.has(sn, t) || !ceilings.take(sn, t) {
 			continue
 		}
 		each := agent.Reserves(t.Spec.Resources)

@@ -39,7 +39,7 @@ const tick = 100 * time.Millisecond
 func nodeID(i int) task.NodeID { return task.NodeID(fmt.Sprintf("n%04d", i)) }
 
 // newFleet returns a fleet with the given number of nodes. Each node has room for two tasks.
-func newFleet(t *testing.T, nodes int) *fleet {
+func newFleet(t testing.TB, nodes int) *fleet {
 	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), memory: place.NewFailures(), reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
 	f.commit(state.UseLogVersion{LogVersion: version.Log})
 	for i := range nodes {

@@ -11,32 +11,62 @@ import (
 	"ecs/internal/task"
 )
 
+const (
+	// maxInOutage limits how many tasks of one owner are looked at during an outage. The others wait behind them.
+	maxInOutage = 10_000
+	// reviewPause is the time between two reviews, for each task that the first has read.
+	reviewPause = 50 * time.Microsecond
+)
+
 // ReviewOutages returns the commands that end up to most tasks which have waited too long for the source of their
-// image. It also reports whether any task waits for that. If one does, the caller must call it again within a second.
-func ReviewOutages(p *Planner, most int) (ends []state.Expire, waiting bool) {
-	overdue, waiting := p.router().failures.Review()
-	for _, reason := range slices.Sorted(maps.Keys(overdue)) {
-		ids := slices.DeleteFunc(overdue[reason], func(id task.ID) bool {
-			_, decided := p.unsettled[id]
-			return decided || p.hold != nil && p.hold(p.sn.UnfinishedTask(id))
-		})
-		ids = ids[:min(len(ids), most)]
-		most -= len(ids)
-		if len(ids) > 0 {
-			ends = append(ends, state.Expire{Tasks: ids, Outage: reason})
+// image. It also reports whether any source fails. If one does, the caller must call it again within a second.
+func ReviewOutages(p *Planner, most int) (ends []state.Expire, failing bool) {
+	if p.now.Sub(p.reviewedAt).Abs() < time.Duration(p.reviewed)*reviewPause {
+		return nil, true
+	}
+	owners := p.router().failures.Memory.OwnersInOutage(p.now)
+	p.reviewedAt = p.now
+	p.reviewed = 0
+	overdue := make(map[string][]task.ID)
+	for _, owner := range owners {
+		t := p.sn.First(owner)
+		for seen := 0; t != nil && seen < maxInOutage && most > 0; seen++ {
+			if reason, isOverdue := overdueInOutage(p, t); isOverdue {
+				overdue[reason] = append(overdue[reason], t.ID)
+				most--
+			}
+			p.reviewed++
+			t = p.sn.PendingBySeq(p.sn.NextSeq(t))
 		}
 	}
-	return ends, waiting
+	for _, reason := range slices.Sorted(maps.Keys(overdue)) {
+		ends = append(ends, state.Expire{Tasks: overdue[reason], Outage: reason})
+	}
+	return ends, len(owners) > 0
+}
+
+// overdueInOutage reports whether a task has waited too long for its source, and returns state.Expire.Outage for it.
+func overdueInOutage(p *Planner, t *task.Task) (reason string, overdue bool) {
+	wait, waits := p.router().failures.WaitOf(t)
+	_, decided := p.unsettled[t.ID]
+	switch {
+	case !waits || p.now.Before(wait.Until) || decided || p.hold != nil && p.hold(t):
+		return "", false
+	case wait.Shared:
+		return wait.Reason + " (ECS has kept trying for as long as the task may wait)", true
+	}
+	// The reaper would miss the queue timeout of a task that probes, because it counts from the last attempt.
+	return "", failedstart.SourceFailedLast(t) && !t.Moving()
 }
 
 // hasNoChance reports whether a task that waits for an outage is certain to find no node, without a search.
 func (q *queue) hasNoChance(wait failedstart.Wait) bool {
 	probed, searched := q.outages[wait.Group]
-	return wait.BacksOff || searched && (probed || !wait.ProbeDue)
+	return wait.BacksOff && wait.Shared || searched && (probed || !wait.ProbeDue)
 }
 
 // leaveInOutage is leaveWaiting for a task that waits for an outage. No node is kept free for it, unless the source
-// works on that node.
+// may work on other nodes.
 func (q *queue) leaveInOutage(p *Planner, t *task.Task, wait failedstart.Wait) {
 	if !wait.Shared {
 		p.didNotFit(q, turn{task: t, share: q.share})
@@ -49,7 +79,9 @@ func (q *queue) leaveInOutage(p *Planner, t *task.Task, wait failedstart.Wait) {
 	if q.outages == nil {
 		q.outages = make(map[failedstart.Group]bool)
 	}
-	q.outages[wait.Group] = wait.ProbeDue
+	if !wait.BacksOff {
+		q.outages[wait.Group] = wait.ProbeDue
+	}
 	q.skipForOutage(p, t)
 }
 
@@ -58,7 +90,7 @@ func (q *queue) skipForOutage(p *Planner, t *task.Task) {
 	p.capacityMatters = true
 	p.detoured = true
 	q.skipped++
-	if q.skipped < failedstart.MaxWaiting {
+	if q.skipped < maxInOutage {
 		q.advance(p.sn, t)
 	} else {
 		q.skipNeed(p.sn, t)
@@ -67,9 +99,12 @@ func (q *queue) skipForOutage(p *Planner, t *task.Task) {
 
 // explainOutage says that a task waits for the source of its image, or returns "".
 func explainOutage(sn *state.Snapshot, h Hints, t *task.Task) string {
-	wait, _ := viewOf(sn, h, h.Now).WaitOf(t)
-	if !wait.Shared {
+	wait, waits := viewOf(sn, h, h.Now).WaitOf(t)
+	switch {
+	case !waits || wait.WorksElsewhere:
 		return ""
+	case !wait.Shared:
+		return fmt.Sprintf("it cannot start now (%s); ECS also tries other nodes when they have capacity", wait.Reason)
 	}
 	const text = "it cannot start now (%s); ECS keeps trying until %s"
 	return fmt.Sprintf(text, wait.Reason, wait.Until.UTC().Format(time.RFC3339))

@@ -149,6 +149,7 @@ func TestOneAccountsTroubleDoesNotTouchOtherCredentials(t *testing.T) {
 		f.want(own, task.Exited)
 		f.want(anonymous, task.Exited)
 	}
+	f.run(6 * time.Minute)
 	f.want(throttled, task.ImageUnavailable)
 }
 

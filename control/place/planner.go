@@ -39,6 +39,9 @@ type Planner struct {
 	detoured  bool              // see Detoured
 	failures  *failedstart.View // nil until router needs it
 	downloads *downloads
+	// The last review of outages was at reviewedAt, and has read so many tasks.
+	reviewedAt time.Time
+	reviewed   int
 }
 
 // unsettledDecision is a decision that the snapshot may not contain yet.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"hash/maphash"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,9 +22,9 @@ const (
 	// aloneAfter is how long a source must fail on several nodes, while it works on others, until they are blamed. A
 	// registry that throttles looks the same at first.
 	aloneAfter = time.Minute
-	// A node is avoided after a failed start that has taken slowStart or more, for as long again, but at most for
-	// longestAvoided. The node has just become empty, and would otherwise be filled with tasks that hang as long.
-	slowStart, longestAvoided = 5 * time.Second, time.Minute
+	// A node is avoided for slowAvoided after a failed start that has taken slowStart or more. The node has just become
+	// empty, and would otherwise be filled with tasks that hang as long.
+	slowStart, slowAvoided = 5 * time.Second, 20 * time.Second
 )
 
 // Memory holds the recent failed starts of groups of similar tasks. No group spans owners. The records are not
@@ -37,13 +36,12 @@ type Memory struct {
 	mu       sync.Mutex
 	failures *simplelru.LRU[failureKey, *failures]
 	outages  *simplelru.LRU[source, outage]
-	// failedAt has the time of each owner's last failed start. It saves the lookups for all other owners.
-	failedAt map[string]time.Time
+	triedAt  time.Time // triedAt is the latest outage.triedAt.
 }
 
 // NewMemory returns an empty Memory. suits reports whether a node could run a task if the node were empty.
 func NewMemory(suits func(*task.Node, *task.Task) bool) *Memory {
-	m := &Memory{suits: suits, failedAt: make(map[string]time.Time)}
+	m := &Memory{suits: suits}
 	// NewLRU fails only for a size below 1.
 	m.failures, _ = simplelru.NewLRU[failureKey, *failures](maxRecords, nil)
 	m.outages, _ = simplelru.NewLRU[source, outage](maxRecords, nil)
@@ -116,16 +114,15 @@ func programOf(s *task.Spec) uint64 {
 type failures struct {
 	// nodes has the nodes that have failed, and have started no such task since.
 	nodes map[task.NodeID]period
-	// slow has the nodes that are avoided after a slow failure, each with the end of that.
+	// slow has the nodes that are avoided after a slow failure, each with the time of that.
 	slow nodeTimes
 	// sharedAt is the last sign that the cause is not in a single node. startedAt is the last start of such a task.
 	sharedAt, startedAt time.Time
 	// registryExists means that the Work's registry has been seen, so that its address is no mistake.
 	registryExists bool
 
-	// In the record of a batch, endedItems counts the items that no node could start, and reason is the last one's.
-	endedItems int
-	reason     string
+	// In the record of a batch, reason is that of the last item which no node could start.
+	reason string
 }
 
 // period is the time from a node's first to its last failure.
@@ -156,7 +153,7 @@ func (f *failures) noteFailure(a task.Attempt, blame task.Blame) {
 	took := now.Sub(a.PlacedAt)
 	switch cause := CauseOf(a); {
 	case cause == NodeFault && took >= slowStart:
-		f.slow = f.slow.with(a.Node, now.Add(min(took, longestAvoided)))
+		f.slow = f.slow.with(a.Node, now)
 	case cause == Outage:
 		worksElsewhere := now.Sub(own.first) >= aloneAfter && within(now, f.startedAt, aloneAfter)
 		if !worksElsewhere && f.failsBesides(a.Node, now) {
@@ -197,44 +194,18 @@ func (f *failures) blames(a task.Attempt) bool {
 	return stillFails && !f.sharedAt.After(a.PlacedAt.Add(-sharedWithin))
 }
 
-// hasFailed reports whether a task of an owner has recently failed to start. The caller must hold m.mu.
-func (m *Memory) hasFailed(owner string, now time.Time) bool {
-	at, found := m.failedAt[owner]
-	if found && !within(now, at, relevantFor) {
-		delete(m.failedAt, owner)
-		return false
-	}
-	return found
-}
-
-// failingOwners returns the owners for whom hasFailed is true, while any outage is remembered.
-func (m *Memory) failingOwners(now time.Time) (owners []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for owner := range m.failedAt {
-		if m.outages.Len() > 0 && m.hasFailed(owner, now) {
-			owners = append(owners, owner)
-		}
-	}
-	slices.Sort(owners)
-	return owners
-}
-
 // slowNodes returns the nodes that a new task avoids, because a similar task has just hung there.
 func (m *Memory) slowNodes(t *task.Task, now time.Time) (slow nodeTimes) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.hasFailed(t.Owner, now) {
-		return nil
-	}
 	for _, o := range []task.Outcome{task.ImageUnavailable, task.Interrupted} {
 		f, found := m.failures.Peek(keyOf(t, o))
 		if !found {
 			continue
 		}
-		for node, end := range f.slow {
-			if end.After(now) && end.Sub(now) <= longestAvoided {
-				slow = slow.with(node, end)
+		for node, at := range f.slow {
+			if within(now, at, slowAvoided) {
+				slow = slow.with(node, at)
 			} else {
 				f.slow = f.slow.without(node)
 			}

@@ -2,6 +2,8 @@ package failedstart
 
 import (
 	"iter"
+	"maps"
+	"slices"
 	"time"
 
 	"ecs/internal/task"
@@ -28,9 +30,7 @@ func sourceOf(t *task.Task) source {
 	return s
 }
 
-func hasOwnCredentials(t *task.Task) bool { return t.Spec.HasAuth && t.Batch == "" }
-
-// outage describes the failures of one source. While only one node has failed, that may still be the node's fault.
+// outage describes the failures of one source. While few nodes have failed, that may still be their own fault.
 type outage struct {
 	// nodes has the nodes on which the source fails, each with the time of its last failure or probe. They get no such
 	// tasks except probes. A probe is a waiting task that is placed there to see whether the source works again.
@@ -40,54 +40,72 @@ type outage struct {
 	restored bool
 
 	since     time.Time // since is when the outage began.
-	triedAt   time.Time // triedAt is the latest time in nodes.
+	spreadAt  time.Time // spreadAt is when it last reached another node.
+	triedAt   time.Time // triedAt is the time of the last failure or probe.
 	startedAt time.Time // startedAt is when such a task last started on any node.
-	waitedAt  time.Time // waitedAt is when a task was last seen to wait for the outage.
+	endedAt   time.Time // endedAt is when the previous outage ended.
 }
 
-func (o outage) lasts(now time.Time) bool {
-	return len(o.nodes) > 0 && within(now, o.triedAt, relevantFor)
+// outageAt returns the record of a source. It has no nodes unless the source fails now. The caller must hold m.mu.
+func (m *Memory) outageAt(key source, now time.Time) outage {
+	o, _ := m.outages.Peek(key)
+	if len(o.nodes) == 0 || !within(now, o.triedAt, relevantFor) {
+		return outage{endedAt: o.triedAt}
+	}
+	return o
 }
 
-// outageOf returns the record of a task's source, or the zero value if the source does not fail at present.
 func (m *Memory) outageOf(t *task.Task, now time.Time) outage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.hasFailed(t.Owner, now) {
-		return outage{}
+	return m.outageAt(sourceOf(t), now)
+}
+
+// OwnersInOutage returns the sorted owners of the sources that fail now.
+func (m *Memory) OwnersInOutage(now time.Time) []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !within(now, m.triedAt, relevantFor) {
+		return nil
 	}
-	o, _ := m.outages.Peek(sourceOf(t))
-	if !o.lasts(now) {
-		return outage{}
+	owners := make(map[string]bool)
+	for _, key := range m.outages.Keys() {
+		if len(m.outageAt(key, now).nodes) > 0 {
+			owners[key.owner] = true
+		}
 	}
-	return o
+	return slices.Sorted(maps.Keys(owners))
+}
+
+// noteTried stores a record after a failure or a probe on a node. The caller must hold m.mu.
+func (m *Memory) noteTried(key source, o outage, node task.NodeID, now time.Time) {
+	o.nodes = o.nodes.with(node, now)
+	o.triedAt = now
+	m.triedAt = now
+	m.outages.Add(key, o)
 }
 
 // noteSourceFailure records an attempt with SourceFailed. The caller must hold m.mu.
 func (m *Memory) noteSourceFailure(t *task.Task, a task.Attempt) {
 	key, now := sourceOf(t), a.EndedAt
-	o, _ := m.outages.Get(key)
-	// If only broken nodes have failed for a long time, then the outage begins when it reaches another node.
-	spreads := !o.nodes.has(a.Node) && (len(o.nodes) == 1 || o.startedAt.After(o.since))
-	switch {
-	case !o.lasts(now):
-		o.nodes = nil
-		o.since = now
-	case spreads && now.Sub(o.since) > aloneAfter:
-		o.since = now
+	o := m.outageAt(key, now)
+	if !o.nodes.has(a.Node) {
+		// If the same nodes have failed for a long time, then they may be broken, and the outage begins only now.
+		if !within(now, o.spreadAt, relevantFor) {
+			o.since = now
+		}
+		o.spreadAt = now
 	}
-	o.nodes = o.nodes.with(a.Node, now)
 	o.reason = a.Reason
 	o.restored = false
-	o.triedAt = now
-	m.outages.Add(key, o)
+	m.noteTried(key, o, a.Node, now)
 }
 
 // noteImageObtained records that a task's live attempt was not held up by its source. The caller must hold m.mu.
 func (m *Memory) noteImageObtained(t *task.Task, offline bool, now time.Time) {
 	key, node := sourceOf(t), t.Live().Node
-	o, found := m.outages.Peek(key)
-	if !found {
+	o := m.outageAt(key, now)
+	if len(o.nodes) == 0 {
 		return
 	}
 	o.startedAt = now
@@ -104,71 +122,50 @@ func (m *Memory) noteImageObtained(t *task.Task, offline bool, now time.Time) {
 func (m *Memory) NotePlaced(t *task.Task, node task.NodeID, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.hasFailed(t.Owner, now) {
-		return
-	}
 	key := sourceOf(t)
-	o, _ := m.outages.Peek(key)
-	if o.lasts(now) && o.nodes.has(node) {
-		o.nodes = o.nodes.with(node, now)
-		o.triedAt = now
-		m.outages.Add(key, o)
+	if o := m.outageAt(key, now); o.nodes.has(node) {
+		m.noteTried(key, o, node, now)
 	}
 }
 
 // Restore finds the outages that the attempts of unfinished tasks show. A new leader calls it before it places or ends
 // tasks. Calling it again does no harm.
 func (m *Memory) Restore(tasks iter.Seq[*task.Task], now time.Time) {
+	found := make(map[source]outage)
+	for t := range tasks {
+		if SourceFailedLast(t) {
+			key := sourceOf(t)
+			found[key] = found[key].withAttempts(t.PassedOn())
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for t := range tasks {
-		attempts := t.PassedOn()
-		if SourceFailedLast(t) && within(now, attempts[len(attempts)-1].EndedAt, relevantFor) {
-			m.restoreFrom(t, attempts, now)
+	for key, o := range found { // The order does not matter.
+		if within(now, o.triedAt, relevantFor) && len(m.outageAt(key, now).nodes) == 0 {
+			o.restored = true
+			o.spreadAt = now
+			m.triedAt = now
+			m.outages.Add(key, o)
 		}
 	}
 }
 
-func (m *Memory) restoreFrom(t *task.Task, attempts []task.Attempt, now time.Time) {
-	key := sourceOf(t)
-	o, _ := m.outages.Get(key)
-	if !o.lasts(now) {
-		o = outage{restored: true, since: now, waitedAt: o.waitedAt}
-	}
+// withAttempts returns the record with the failures of its source among some attempts.
+func (o outage) withAttempts(attempts []task.Attempt) outage {
 	for _, a := range attempts {
 		if !a.SourceFailed {
 			continue
 		}
+		if len(o.nodes) == 0 || a.EndedAt.Before(o.since) {
+			o.since = a.EndedAt
+		}
 		if !o.nodes.has(a.Node) {
 			o.nodes = o.nodes.with(a.Node, a.EndedAt)
-		}
-		if a.EndedAt.Before(o.since) {
-			o.since = a.EndedAt
 		}
 		if a.EndedAt.After(o.triedAt) {
 			o.triedAt = a.EndedAt
 			o.reason = a.Reason
 		}
 	}
-	m.outages.Add(key, o)
-	m.failedAt[t.Owner] = later(m.failedAt[t.Owner], o.triedAt)
-}
-
-// noteWaiting records that a task waits for an outage.
-func (m *Memory) noteWaiting(t *task.Task, now time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	key := sourceOf(t)
-	if o, found := m.outages.Get(key); found {
-		o.waitedAt = now
-		m.outages.Add(key, o)
-	}
-}
-
-// waitedAt returns when a task with the same source as t last waited for an outage.
-func (m *Memory) waitedAt(t *task.Task) time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	o, _ := m.outages.Peek(sourceOf(t))
-	return o.waitedAt
+	return o
 }

@@ -8,15 +8,9 @@ import (
 	"ecs/internal/task"
 )
 
-const (
-	// maxPassedOn limits the failed starts that cost no retry in a task's whole life. Those of outages do not count.
-	maxPassedOn = 12
-	// maxPulling ends a task once at least two pulls have timed out, and have taken this long together. The image is
-	// probably too large.
-	maxPulling = 10 * time.Minute
-	// hopelessItems is how many items must have ended with one outcome until their reasons no longer have to be equal.
-	hopelessItems = 8
-)
+// maxPulling ends a task once at least two pulls have timed out, and have taken this long together. The image is
+// probably too large.
+const maxPulling = 10 * time.Minute
 
 // Complete adds the leader's decisions to an agent's report, which is a state.Progress or a state.Finish. After a
 // failed start, PassOn says whether the task gets another attempt. After a start, Disproves lists the earlier attempts
@@ -83,7 +77,7 @@ func (m *Memory) failed(sn *state.Snapshot, t *task.Task, report *state.Finish, 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &report.Result
-	r.Blame = m.blameOf(sn, t, r.Blame)
+	r.Blame = m.blameOf(sn, t, r)
 	last := *t.Live()
 	last.Outcome = r.Outcome
 	last.Reason = r.Reason
@@ -99,7 +93,6 @@ func (m *Memory) failed(sn *state.Snapshot, t *task.Task, report *state.Finish, 
 	if r.Blame == task.BlameTask {
 		return
 	}
-	m.failedAt[t.Owner] = now
 	f := m.record(keyOf(t, r.Outcome))
 	f.noteFailure(last, r.Blame)
 
@@ -116,7 +109,12 @@ func (m *Memory) failed(sn *state.Snapshot, t *task.Task, report *state.Finish, 
 }
 
 // blameOf returns task.BlameSource if a failure may be part of an outage, and otherwise another blame.
-func (m *Memory) blameOf(sn *state.Snapshot, t *task.Task, reported task.Blame) task.Blame {
+func (m *Memory) blameOf(sn *state.Snapshot, t *task.Task, r *task.Result) task.Blame {
+	reported := r.Blame
+	// In later attempts, an agent waits longer for a silent source than a short pull timeout allows.
+	if r.Outcome == task.PullTimedOut && len(t.PassedOn()) >= usualTries && SourceFailedLast(t) {
+		reported = task.BlameSource
+	}
 	if reported != task.BlameSource && reported != task.BlameAddress {
 		return reported
 	}
@@ -141,7 +139,7 @@ func worthPassingOn(h history, r *task.Result) bool {
 	// A client sends the input files once the attempt has its image. It sends them again only if the task has retries.
 	tookFiles := t.Spec.AwaitFiles && t.Batch == "" && t.StoredFiles == nil && r.ImageDigest != ""
 	timeouts, pulling := h.timeOf(task.PullTimedOut)
-	if passedOnTooOften(t) || timeouts > 1 && pulling >= maxPulling {
+	if timeouts > 1 && pulling >= maxPulling {
 		return false
 	}
 	best := h.best()
@@ -157,16 +155,6 @@ func worthPassingOn(h history, r *task.Result) bool {
 	return hasChance && len(h.failed) < Table[NodeFault].Attempts && (!tookFiles || retried)
 }
 
-func passedOnTooOften(t *task.Task) bool {
-	n := 0
-	for _, a := range t.Attempts {
-		if a.PassedOn && !a.SourceFailed {
-			n++
-		}
-	}
-	return n >= maxPassedOn
-}
-
 func failedTwiceOnLastNode(h history) bool {
 	last := h.lastFailure()
 	return slices.ContainsFunc(h.failed[:len(h.failed)-1], func(a task.Attempt) bool {
@@ -180,7 +168,7 @@ func (m *Memory) isHopeless(t *task.Task, r *task.Result) bool {
 		return false
 	}
 	f, found := m.failures.Get(batchKeyOf(t, r.Outcome))
-	return found && (f.reason == r.Reason || f.endedItems >= hopelessItems)
+	return found && f.reason == r.Reason
 }
 
 // noteEndedItem records the failures of an item that no node could start, except those that seem to be one node's
@@ -190,19 +178,12 @@ func (m *Memory) noteEndedItem(h history) {
 	if b == nil {
 		return
 	}
-	neverWorked := b.Succeeded == 0
-	reasons := make(map[task.Outcome]string)
 	for i, a := range h.failed {
 		confirmed := slices.ContainsFunc(h.failed[:i], func(other task.Attempt) bool {
-			return other.Outcome == a.Outcome && (other.Node != a.Node || neverWorked)
+			return other.Outcome == a.Outcome && (other.Node != a.Node || b.Succeeded == 0)
 		})
-		if CauseOf(a) != Outage && (confirmed || CauseOf(a) == Mistake && neverWorked) {
-			reasons[a.Outcome] = a.Reason
+		if confirmed && CauseOf(a) != Outage {
+			m.record(batchKeyOf(h.task, a.Outcome)).reason = a.Reason
 		}
-	}
-	for outcome, reason := range reasons { // The order does not matter.
-		f := m.record(batchKeyOf(h.task, outcome))
-		f.endedItems++
-		f.reason = reason
 	}
 }

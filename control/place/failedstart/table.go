@@ -70,15 +70,11 @@ func waitLimit(t *task.Task, cause Cause) time.Duration {
 	if t.Batch != "" {
 		limit = Table[cause].ItemWaits
 	}
-	timeouts := t.Spec.Timeouts
-	switch {
-	case limit == QueueTimeout:
-		return timeouts.Queue
-	case limit == PullTimeout && t.API == task.V1:
-		// The caller holds a request open, and relies on the short queue timeout of API v1.
-		return min(timeouts.Pull, timeouts.Queue)
-	case limit == PullTimeout:
-		return timeouts.Pull
+	switch limit {
+	case QueueTimeout:
+		return t.Spec.Timeouts.Queue
+	case PullTimeout:
+		return t.Spec.Timeouts.Pull
 	}
 	return limit
 }
@@ -91,6 +87,13 @@ func within(now, since time.Time, limit time.Duration) bool {
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
 		return a
 	}
 	return b

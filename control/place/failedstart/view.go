@@ -54,11 +54,7 @@ func noNode(*task.Node) bool { return false }
 // historyOf returns the history of a waiting task with what the Memory knows, and the outage that concerns the task.
 func (v *View) historyOf(t *task.Task) (history, outage) {
 	h := v.Memory.historyOf(v.Snapshot, t, t.PassedOn())
-	if len(h.failed) == 0 {
-		h.slow = v.Memory.slowNodes(t, v.Now)
-	}
-	// Other credentials may be throttled differently, so a task that brings its own always gets an attempt.
-	if h.mistake != nil || hasOwnCredentials(t) && len(h.ofSource) == 0 {
+	if h.mistake != nil {
 		return h, outage{}
 	}
 	o := v.Memory.outageOf(t, v.Now)
@@ -76,6 +72,9 @@ func (v *View) Preferred(t *task.Task) Filter {
 // Filter returns the nodes on which a task may be placed now. ProbeNode may name another one.
 func (v *View) Filter(t *task.Task) Filter {
 	h, _ := v.historyOf(t)
+	if len(h.failed) == 0 {
+		h.slow = v.Memory.slowNodes(t, v.Now)
+	}
 	if len(h.failed)+len(h.ofSource)+len(h.slow)+len(h.cutOff) == 0 && !v.Nodes.AnySetAsideFor(t) {
 		return nil
 	}
@@ -83,8 +82,15 @@ func (v *View) Filter(t *task.Task) Filter {
 	switch {
 	case best == ruledOut:
 		return nil
-	case best == cutOff, v.backsOff(h):
+	case best == cutOff:
 		return noNode
+	case v.backsOff(h):
+		// As long as few nodes have failed, the task must not miss capacity that becomes free on another one.
+		tried := make(map[task.NodeID]bool)
+		for _, a := range h.ofSource {
+			tried[a.Node] = true
+		}
+		return func(n *task.Node) bool { return len(tried) < sharedNodes && !tried[n.ID] && h.rankOf(n) <= best }
 	case h.mistake != nil && (best > interruptedOnce || v.hasWaitedEnough(h)):
 		// A second failure on the same node is final.
 		return func(n *task.Node) bool { return !n.SetAsideFor(t) }

@@ -1,7 +1,6 @@
 package failedstart
 
 import (
-	"fmt"
 	"hash/crc32"
 	"time"
 
@@ -12,24 +11,26 @@ const (
 	// The pause between two probes grows with the square of the wait so far, from shortestPause until it reaches
 	// longestPause after a wait of longestPauseAfter. A short outage thus costs only a few more seconds.
 	shortestPause, longestPause, longestPauseAfter = 2 * time.Second, time.Minute, 150 * time.Second
+	// sharedNodes is on how many nodes a source must fail until the other nodes are expected to fail too. Fewer nodes
+	// prove little, because broken nodes are empty and therefore get tasks first.
+	sharedNodes = 4
 )
 
-// Wait describes a task whose source fails on several nodes, or on all nodes that the task may use.
+// Wait describes a task whose source fails on nodes that are not known to be broken, or on all that the task may use.
 type Wait struct {
 	// Group is equal for the tasks that may use the same nodes.
 	Group Group
-	// BacksOff means that the task itself has just failed, and goes to no node yet.
+	// BacksOff means that the task itself has just failed, so that it may use fewer nodes than its Group.
 	BacksOff bool
 	// ProbeDue means that the task may go to a node on which the source has failed.
 	ProbeDue bool
-	// Shared is false if another node still starts such tasks. The task then waits only for capacity on that node.
+	// Shared means that no node is expected to start the task. Otherwise it also waits for capacity on other nodes.
 	Shared bool
-	// Until is when the limit of Table is reached.
+	// WorksElsewhere means that another node starts such tasks, or has the image.
+	WorksElsewhere bool
+	// Until is when the task has waited long enough, and must end.
 	Until  time.Time
 	Reason string // Reason says what the source does.
-
-	// certain means that the outage is known to affect this task, and not merely other nodes or tasks.
-	certain bool
 }
 
 // Group is a comparable key; see Wait.Group.
@@ -42,8 +43,8 @@ type Group struct {
 // extent says how far an outage affects the nodes of a Group.
 type extent struct {
 	all     bool // No node is left.
-	several bool // At least two nodes have failed that are not known to be broken.
-	works   bool // Another node starts such tasks, or has the image.
+	failing int  // So many nodes have failed that are not known to be broken.
+	works   bool // See Wait.WorksElsewhere.
 }
 
 // WaitOf returns how a task waits for an outage. It returns false if the task does not.
@@ -53,29 +54,71 @@ func (v *View) WaitOf(t *task.Task) (Wait, bool) {
 		return Wait{}, false
 	}
 	group, e := v.extentOf(h, o)
-	// The starts of other tasks say nothing about this task's own credentials.
-	failsAlone := hasOwnCredentials(t) && len(h.ofSource) >= usualTries && failedOnTwoNodes(h.ofSource)
-	if !e.all && !e.several && !failsAlone {
+	if !e.all && e.failing == 0 {
 		return Wait{}, false
 	}
-	return Wait{
-		Group:    group,
-		BacksOff: v.backsOff(h),
-		ProbeDue: v.probeDue(h, o),
-		Shared:   e.all || !e.works || failsAlone,
-		Until:    v.beganAt(h, o).Add(waitLimit(t, Outage)),
-		Reason:   o.reason,
-		certain:  !o.restored && (e.all || len(h.ofSource) > 0),
-	}, true
+	w := Wait{Group: group, BacksOff: v.backsOff(h), ProbeDue: v.probeDue(h, o), Reason: o.reason}
+	w.WorksElsewhere = e.works
+	w.Shared = e.all || e.failing >= sharedNodes && !e.works
+
+	forOutage := v.beganAt(t, o).Add(waitLimit(t, Outage))
+	if o.restored {
+		forOutage = later(forOutage, o.triedAt.Add(relevantFor))
+	}
+	w.Until = queueDeadline(t, o)
+	switch {
+	case w.Shared && t.API == task.V1:
+		w.Until = earlier(w.Until, forOutage)
+	case w.Shared:
+		w.Until = forOutage
+	case t.API != task.V1 && (e.failing > 1 || t.Batch != ""):
+		// It is unknown whose fault this is, so the longer limit applies.
+		w.Until = later(w.Until, forOutage)
+	}
+	return w, true
 }
 
-func failedOnTwoNodes(attempts []task.Attempt) bool {
-	for _, a := range attempts {
-		if a.Node != attempts[0].Node {
-			return true
+// SuspendsQueueTimeout reports whether a pending task must not end although its queue timeout has passed.
+func (v *View) SuspendsQueueTimeout(t *task.Task) bool {
+	if w, waits := v.WaitOf(t); waits {
+		// The scheduler ends the task at w.Until, and gives a better reason.
+		return v.Now.Before(w.Until.Add(time.Second))
+	}
+	o := v.Memory.outageOf(t, v.Now)
+	return !o.endedAt.IsZero() && v.Now.Before(queueDeadline(t, o))
+}
+
+// queueDeadline returns when a task's queue timeout passes. It begins again after an outage, except in API v1, whose
+// caller holds a request open.
+func queueDeadline(t *task.Task, o outage) time.Time {
+	since := queuedAt(t)
+	if attempts := t.PassedOn(); len(attempts) > 0 {
+		since = attempts[0].EndedAt
+	}
+	if t.API != task.V1 {
+		since = later(since, o.endedAt.Add(shortestPause))
+	}
+	return since.Add(waitLimit(t, NodeFault))
+}
+
+// queuedAt returns when a task entered the queue. Failed starts do not count, or each probe would extend the wait.
+func queuedAt(t *task.Task) time.Time {
+	queued := t.SubmittedAt
+	for _, a := range t.Attempts {
+		if !a.PassedOn || !a.RetryAt.IsZero() {
+			queued = later(queued, later(a.EndedAt, a.RetryAt))
 		}
 	}
-	return false
+	return queued
+}
+
+// beganAt returns when a task began to wait for an outage. The items of a batch share one wait, so that those which are
+// left after it end quickly.
+func (v *View) beganAt(t *task.Task, o outage) time.Time {
+	if b := v.Snapshot.Batch(t.Batch); b != nil {
+		return later(o.since, b.Template.SubmittedAt)
+	}
+	return later(o.since, queuedAt(t))
 }
 
 func (v *View) extentOf(h history, o outage) (Group, extent) {
@@ -87,15 +130,18 @@ func (v *View) extentOf(h history, o outage) (Group, extent) {
 	if known {
 		return group, e
 	}
-	failing := 0
-	for id := range o.nodes { // The order does not matter.
-		if n := v.Snapshot.Node(id); n != nil && h.mayWaitFor(n) && !n.SetAsideFor(h.task) {
-			failing++
+	// A node reports its images with a delay, so a recent start counts too.
+	e = extent{all: h.best() == cutOff, works: within(v.Now, o.startedAt, aloneAfter)}
+	for n := range v.Snapshot.Nodes() {
+		switch {
+		case !h.mayWaitFor(n) || n.SetAsideFor(h.task):
+		case o.nodes.has(n.ID):
+			e.failing++
+		case v.hasImage(n, h.task):
+			e.works = true
 		}
 	}
-	e = extent{all: h.best() == cutOff, several: failing > 1}
-	// A node reports its images with a delay, so a recent start counts too.
-	e.works = !e.all && e.several && (within(v.Now, o.startedAt, aloneAfter) || v.otherNodeHasImage(h))
+	e.works = e.works && !e.all
 	if v.extents == nil {
 		v.extents = make(map[Group]extent)
 	}
@@ -103,40 +149,12 @@ func (v *View) extentOf(h history, o outage) (Group, extent) {
 	return group, e
 }
 
-func (v *View) otherNodeHasImage(h history) bool {
-	for n := range v.Snapshot.Nodes() {
-		if h.rankOf(n) < cutOff && v.hasImage(n, h.task) && h.mayWaitFor(n) {
-			return true
-		}
-	}
-	return false
-}
-
-// beganAt returns when the wait of a task began. The items of a batch share one wait, so that those which are left
-// after it end quickly.
-func (v *View) beganAt(h history, o outage) time.Time {
-	t := h.task
-	if b := v.Snapshot.Batch(t.Batch); b != nil {
-		return later(o.since, b.Template.SubmittedAt)
-	}
-	if hasOwnCredentials(t) {
-		return h.ofSource[0].EndedAt
-	}
-	queued := t.SubmittedAt
-	for _, a := range t.Attempts {
-		if !a.PassedOn || !a.RetryAt.IsZero() {
-			queued = later(queued, later(a.EndedAt, a.RetryAt))
-		}
-	}
-	return later(o.since, queued)
-}
-
 // pause returns the time until the next attempt of a task that has waited so long. Up to a quarter is taken off,
 // depending on the task and its attempt, so that tasks which have failed together do not return together.
 func pause(t *task.Task, waited time.Duration) time.Duration {
 	part := min(1, max(0, waited.Seconds()/longestPauseAfter.Seconds()))
 	full := shortestPause + time.Duration(part*part*float64(longestPause-shortestPause))
-	jitter := crc32.ChecksumIEEE(fmt.Append(nil, t.ID, t.LastAttempt())) % 256
+	jitter := (crc32.ChecksumIEEE([]byte(t.ID)) + 97*uint32(t.LastAttempt())) % 256
 	return full - full/4/256*time.Duration(jitter)
 }
 
@@ -153,7 +171,7 @@ func (v *View) backsOff(h history) bool {
 // probeDue reports whether a task may be the next probe. A task that has arrived recently may do so sooner than one
 // that has waited for long, so that a caller who tries again does not wait a minute for a source that works.
 func (v *View) probeDue(h history, o outage) bool {
-	waited := o.triedAt.Sub(v.beganAt(h, o))
+	waited := o.triedAt.Sub(v.beganAt(h.task, o))
 	return !within(v.Now, o.triedAt, pause(h.task, waited)) && !v.backsOff(h)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"ecs/agent/images"
 	"ecs/agent/runtime"
+	"ecs/internal/outage"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -47,7 +48,13 @@ type Node struct {
 func (n Node) Ensure(ctx context.Context, q images.Request) (runtime.Image, error) {
 	switch n.Fault() {
 	case HangingRegistry:
-		_ = wait.Sleep(ctx, 10*time.Second) // A real agent waits as long for a response.
+		patience := outage.SilentFor
+		if q.Patient {
+			patience = outage.StalledFor
+		}
+		if err := wait.Sleep(ctx, patience); err != nil {
+			return runtime.Image{}, err
+		}
 		fallthrough
 	case NoRegistry:
 		return runtime.Image{}, sourceFailure("the registry can't be reached")
