@@ -1,9 +1,9 @@
 package place
 
 import (
-	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"ecs/control/place/failedstart"
@@ -97,6 +97,13 @@ func (q *queue) skipForOutage(p *Planner, t *task.Task) {
 	}
 }
 
+// outagePrefix begins each explanation of a task that waits for its source.
+const outagePrefix = "it cannot start now ("
+
+// IsOutage reports whether a result of Explain says that the task waits for a registry or the object store, and not for
+// capacity.
+func IsOutage(because string) bool { return strings.HasPrefix(because, outagePrefix) }
+
 // explainOutage says that a task waits for the source of its image, or returns "".
 func explainOutage(sn *state.Snapshot, h Hints, t *task.Task) string {
 	wait, waits := viewOf(sn, h, h.Now).WaitOf(t)
@@ -104,8 +111,7 @@ func explainOutage(sn *state.Snapshot, h Hints, t *task.Task) string {
 	case !waits || wait.WorksElsewhere:
 		return ""
 	case !wait.Shared:
-		return fmt.Sprintf("it cannot start now (%s); ECS also tries other nodes when they have capacity", wait.Reason)
+		return outagePrefix + wait.Reason + "); ECS also tries other nodes when they have capacity"
 	}
-	const text = "it cannot start now (%s); ECS keeps trying until %s"
-	return fmt.Sprintf(text, wait.Reason, wait.Until.UTC().Format(time.RFC3339))
+	return outagePrefix + wait.Reason + "); ECS keeps trying until " + wait.Until.UTC().Format(time.RFC3339)
 }

@@ -108,7 +108,7 @@ func (l *Launcher) mayWithdraw(s Launch) bool {
 }
 
 // awaitRoom waits until a sandbox has left the queue, and returns nil. As soon as more waiting is unlikely to help, it returns the reason
-// instead. It also returns nil if ctx ends or this node shuts down first.
+// instead. It also returns nil if the sandbox waits for an outage, or if ctx ends or this node shuts down first.
 func (l *Launcher) awaitRoom(ctx context.Context, t *task.Task) *StartError {
 	began := l.Admission.Now()
 	now, err := l.State.AwaitTask(ctx, t, view.Wait{Every: judgeEvery}, func(t *task.Task) bool {
@@ -117,7 +117,9 @@ func (l *Launcher) awaitRoom(ctx context.Context, t *task.Task) *StartError {
 	// If the task has been deleted, another request with the same idempotency key has withdrawn it. If it is paused without
 	// a new attempt, another request has given up its resume.
 	if now == nil || err == nil && now.State == task.Pending && (now.Paused == nil || now.LastAttempt() == t.LastAttempt()) || endedForLackOfRoom(now) {
-		return l.noRoom(ctx, cmp.Or(now, t), l.Admission.Now().Sub(began))
+		if full := l.noRoom(ctx, cmp.Or(now, t), l.Admission.Now().Sub(began)); full.Cause != SourceDown {
+			return full
+		}
 	}
 	return nil
 }
@@ -129,7 +131,10 @@ func endedForLackOfRoom(t *task.Task) bool {
 // noRoom returns the error for a sandbox that could not be placed, with the reason.
 func (l *Launcher) noRoom(ctx context.Context, t *task.Task, waited time.Duration) *StartError {
 	e := &StartError{Cause: ClusterFull, WaitedLong: waited >= patience[place.MachineMayCome]}
+	e.Detail, _ = l.State.WhyPending(ctx, t)
 	switch possible, _ := place.Possible(l.State.Snapshot(), t); {
+	case place.IsOutage(e.Detail):
+		e.Cause = SourceDown
 	case !possible: // the nodes may have changed while the sandbox was paused
 		e.Cause = NoSuitableNode
 	case !place.AllowedWithout(l.State.Snapshot(), t, (*task.Task).Ending):
@@ -137,7 +142,6 @@ func (l *Launcher) noRoom(ctx context.Context, t *task.Task, waited time.Duratio
 	case l.State.CanGrow():
 		e.Cause = NoMachineYet
 	}
-	e.Detail, _ = l.State.WhyPending(ctx, t)
 	return e
 }
 

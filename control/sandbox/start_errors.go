@@ -21,6 +21,7 @@ const (
 	NoMachineYet   Cause = "no new machine is ready yet"
 	NoSuitableNode Cause = "no node has what the sandbox needs"
 	NodeFailed     Cause = "the node has failed to start the sandbox"
+	SourceDown     Cause = "a registry or the object store is not available"
 	CeilingReached Cause = "the owner has reached a quota"
 	NoImage        Cause = "the image cannot be pulled"
 	Ended          Cause = "the sandbox has ended"
@@ -32,5 +33,5 @@ const (
 )
 
 func (c Cause) isClustersFault() bool {
-	return c == ClusterFull || c == NoMachineYet || c == NoSuitableNode || c == NodeFailed
+	return c == ClusterFull || c == NoMachineYet || c == NoSuitableNode || c == NodeFailed || c == SourceDown
 }

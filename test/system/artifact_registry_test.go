@@ -83,16 +83,16 @@ func TestAnAgentReadsRepositoriesWithItsOwnIdentity(t *testing.T) {
 		return err == nil && slices.ContainsFunc(list.Images, func(i api.Image) bool { return i.Image == "warm:1" && i.Parked == 1 })
 	})
 
-	hub.SetPasswords(t, map[string]string{"alice": "hers"})
-	if reason := run("without the role", "task:2", nil, api.OutcomeImageDenied, 1); !strings.Contains(reason, "--member serviceAccount:"+account) {
-		t.Errorf("the reason has no remedy: %s", reason)
-	}
-	hub.SetPasswords(t, map[string]string{user: token})
 	box, err := client.OpenSandbox(t.Context(), api.TaskRequest{Image: "sandbox:1"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer box.Close(t.Context())
+
+	hub.SetPasswords(t, map[string]string{"alice": "hers"})
+	if reason := run("without the role", "task:2", nil, api.OutcomeImageDenied, 1); !strings.Contains(reason, "--member serviceAccount:"+account) {
+		t.Errorf("the reason has no remedy: %s", reason)
+	}
 
 	// The directory has the logs, the journal and the replicated state.
 	_ = filepath.WalkDir(c.Dir, func(path string, entry fs.DirEntry, err error) error { // Files may vanish meanwhile.

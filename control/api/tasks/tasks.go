@@ -255,7 +255,7 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	v.ImageProgress = h.State.ImageProgress(r.Context(), t)
 	if t.State == task.Pending && t.Spec.Idle && t.Paused == nil { // computing the outlook for every pending task would cost too much
 		hope := h.State.Outlook(t)
-		v.RoomExpected = hope == place.RoomIsComing || hope == place.MachineMayCome
+		v.RoomExpected = hope == place.RoomIsComing || hope == place.MachineMayCome || place.IsOutage(v.WaitingBecause)
 	}
 	return route.WriteJSON(w, opts.unfinished, v)
 }

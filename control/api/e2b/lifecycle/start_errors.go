@@ -43,6 +43,8 @@ func (h *Resource) startError(t *task.Task, err error) error {
 		e.Message = "no node of the cluster has what this sandbox needs, so ask its operator"
 	case sandbox.NodeFailed:
 		e.Message = "the cluster has failed to start the sandbox, so try again"
+	case sandbox.SourceDown:
+		e.Message = "the image of the sandbox cannot be fetched at the moment, so try again later"
 	case sandbox.CeilingReached:
 		e.Status, e.Message = http.StatusTooManyRequests, "your key has reached a quota, so kill a sandbox or try again later"
 	case sandbox.NoImage:

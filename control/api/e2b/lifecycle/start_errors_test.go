@@ -22,6 +22,7 @@ func TestClientsRepeatOnlyTheStartsThatAreSafeToRepeat(t *testing.T) {
 		sandbox.NoMachineYet:   {503, 500, "no new machine"},
 		sandbox.NoSuitableNode: {503, 500, "no node of the cluster"},
 		sandbox.NodeFailed:     {503, 500, "failed to start"},
+		sandbox.SourceDown:     {503, 500, "cannot be fetched"},
 		sandbox.CeilingReached: {429, 500, "quota"},
 		sandbox.NoImage:        {404, 404, `"app" was not found`},
 		sandbox.Ended:          {400, 400, "could not be started"},
