@@ -22,7 +22,8 @@ type Config struct {
 	// Direct starts containers without Docker Engine, from layers that the agent unpacks itself. If Direct is nil, the
 	// agent unpacks nothing, and all images go into the engine.
 	Direct Direct
-	// Blobs reads the images in the cluster's object store. It may be nil if the agent is never asked for such an image.
+	// Blobs reads the images in the cluster's object store. It may be nil if the agent is never asked for such an
+	// image.
 	Blobs Blobs
 	// Repository is the repository in which this agent tags the images that it loads into the engine. It comes from
 	// docker.StoredRepository.
@@ -50,8 +51,8 @@ type Config struct {
 	// CacheBytes limits the total size of the downloaded images that are not in use. If CacheBytes is 0, only the free
 	// disk space limits their size.
 	CacheBytes int64
-	// Dir is the directory for the list of images and for the checksums with which damaged layers are detected. If it is
-	// empty, neither survives a restart.
+	// Dir is the directory for the list of images and for the checksums with which damaged layers are detected. If it
+	// is empty, neither survives a restart.
 	Dir string
 	// Disk is asked to reserve disk space before each download. If it is nil, the disk is assumed to have enough space.
 	Disk *disk.Manager

@@ -63,7 +63,8 @@ func (e engine) removeLater(t *testing.T, ref string) {
 }
 
 func (e engine) images(change func(*images.Config)) *images.Images {
-	cfg := images.Config{Store: e, Repository: docker.StoredRepository(e.cluster, "n1"), Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
+	cfg := images.Config{Store: e, Repository: docker.StoredRepository(e.cluster, "n1"),
+		Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 	if change != nil {
 		change(&cfg)
 	}
@@ -171,7 +172,7 @@ func TestTheEngineRunsNothingByItsID(t *testing.T) {
 	}
 }
 
-// The engine does not read a layer that it has, whoever has brought it.
+// The engine skips a layer that it already has, even if another owner has downloaded it.
 func TestTheEngineGivesNoPrivateLayerToAnotherOwner(t *testing.T) {
 	e := newEngine(t)
 	i := e.images(nil)
@@ -239,7 +240,8 @@ func TestTheEngineReusesTheOwnersLayers(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = e.client.ContainerStatPath(t.Context(), made.ID, "/hello")
-		if err := errors.Join(err, e.client.ContainerRemove(t.Context(), made.ID, container.RemoveOptions{})); err != nil {
+		removeErr := e.client.ContainerRemove(t.Context(), made.ID, container.RemoveOptions{})
+		if err := errors.Join(err, removeErr); err != nil {
 			t.Error(err)
 		}
 	}

@@ -44,7 +44,7 @@ type bench struct {
 	close func() // ends the registry
 	store *store
 	log   *bytes.Buffer
-	dir   string // holds the files of a bubble's Images
+	dir   string // holds the files of Images in a synctest bubble
 	// dial connects to registries. It is read at each connection, so a test can replace it.
 	dial func(context.Context, string, string) (net.Conn, error)
 	// front, if it is set, gets the registry's requests, and may pass them on to reg.

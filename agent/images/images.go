@@ -11,7 +11,7 @@
 //     is reused for a minute (Fresh), or for an hour (Stale) if the registry can't be reached.
 //   - The image that runs is always repository@digest. Moving the tag after the check therefore has no effect. An image
 //     that was pulled for one caller needs the same check for every other caller.
-//   - With the pull policy "always", local images and earlier responses of the registry are ignored. With the pull
+//   - With the pull policy "always", local images and earlier permissions of the registry are ignored. With the pull
 //     policy "never", nothing is pulled, but the permission check is the same.
 //   - A stored image is an image in the cluster's own object store. It comes from the control nodes, which have checked
 //     that it belongs to the task's owner.
@@ -41,7 +41,7 @@ import (
 	"ecs/internal/task"
 )
 
-// cacheEntries is the number of entries in each of this package's caches, whose keys the tasks choose.
+// cacheEntries limits the number of entries in each of this package's caches, because tasks choose the keys.
 const cacheEntries = 10_000
 
 // Provider is the part of *Images that other packages need to get images.
@@ -76,8 +76,8 @@ type Request struct {
 	// another node because of the same outage. Offline keeps the leader from blaming that node when this one succeeds
 	// with a cached image.
 	Again bool
-	// Patient is true if the task has already left other nodes. Ensure then waits longer for a silent source, which may
-	// just be slow.
+	// Patient is true if several attempts of the task have already ended. Ensure then waits longer for a source that
+	// sends no data, because the source may just be slow.
 	Patient bool
 	// Progress is optional and must not block. It is called a few times a second while Ensure waits for a download, and
 	// never after Ensure has returned. done and total count the compressed bytes of the layers to download. total is 0
@@ -222,8 +222,8 @@ func explain(ctx context.Context, ref reference, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return &runtime.Failure{
 			Outcome: task.PullTimedOut,
-			Reason: fmt.Sprintf("image %s was not pulled before the pull timeout, because registry %s or the network is "+
-				"slow: raise timeouts.pull or try again", ref.asked, ref.registry),
+			Reason: fmt.Sprintf("image %s was not pulled before the pull timeout, because registry %s or the "+
+				"network is slow: raise timeouts.pull or try again", ref.asked, ref.registry),
 			Err: ctx.Err(),
 		}
 	}

@@ -107,14 +107,17 @@ func TestImagesAtOnceShareTheDownloadOfTheirBaseAndSeeItsProgress(t *testing.T) 
 			}
 		})
 	}
-	if tasks.Wait(); downloads.Load() != 1 || b.store.Loads() != 0 {
-		t.Errorf("got %d downloads of the base and %d pulls of the engine, want 1 and 0", downloads.Load(), b.store.Loads())
+	tasks.Wait()
+	if downloads.Load() != 1 || b.store.Loads() != 0 {
+		t.Errorf("got %d downloads of the base and %d pulls of the engine, want 1 and 0",
+			downloads.Load(), b.store.Loads())
 	}
 	top := layers.Of(layers.Tar("one", nil)).Digest
 	if present := b.Present(ctx); !slices.Contains(present, task.StoredLayerRef("alice", top)) || !slices.Contains(present, host+"/two:1") {
 		t.Errorf("got %q as present, want the images and their layers", present)
 	}
-	if _, err := b.Ensure(ctx, Request{Ref: host + "/one:1", Owner: "alice", Shape: task.Shape{Isolation: task.IsolationGVisor}}); err != nil || b.store.Loads() != 1 {
+	withGVisor := Request{Ref: host + "/one:1", Owner: "alice", Shape: task.Shape{Isolation: task.IsolationGVisor}}
+	if _, err := b.Ensure(ctx, withGVisor); err != nil || b.store.Loads() != 1 {
 		t.Errorf("for gVisor: got %v and %d pulls of the engine, want one", err, b.store.Loads())
 	}
 }
@@ -195,7 +198,8 @@ func TestLayersComeThroughTheMirrorAndTheProxyOfTheEngine(t *testing.T) {
 	b.store.Settings.Mirrors = []string{"http://" + b.host}
 	b.mustEnsure(t, "alice", "team/app:1", nil, b.pushOnBase(t, "team/app", "top"))
 	b.store.Settings.HTTPProxy, b.store.Settings.Insecure = "http://"+b.host, []string{"registry.test"}
-	if b.mustEnsure(t, "bob", "registry.test/other:1", nil, b.pushOnBase(t, "other", "top")); b.store.Loads() != 0 {
+	b.mustEnsure(t, "bob", "registry.test/other:1", nil, b.pushOnBase(t, "other", "top"))
+	if b.store.Loads() != 0 {
 		t.Error("the engine has pulled an image")
 	}
 }
@@ -210,7 +214,8 @@ func TestOwnersDoNotWaitForEachOtherAndKeepOneCopy(t *testing.T) {
 	})
 	t.Run("in the engine", func(t *testing.T) {
 		b := newBench(t, nil)
-		if checkThatOwnersDoNotWait(t, b); b.store.Loads() != 1 {
+		checkThatOwnersDoNotWait(t, b)
+		if b.store.Loads() != 1 {
 			t.Errorf("got %d loads, want one", b.store.Loads())
 		}
 	})
@@ -247,7 +252,8 @@ func TestALayerMayBeCompressedWithXzAndLieOnAnotherServer(t *testing.T) {
 	}
 	foreign := serving(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(packed) })
 	config := layers.Config(layers.Of(plain))
-	manifest := fmt.Sprintf(`{"config":{"digest":%q},"layers":[{"digest":%q,"size":%d,"urls":["://","http://%s/layer"]}]}`,
+	manifest := fmt.Sprintf(
+		`{"config":{"digest":%q},"layers":[{"digest":%q,"size":%d,"urls":["://","http://%s/layer"]}]}`,
 		digest.FromBytes(config), digest.FromBytes(packed), len(packed), foreign)
 	b := directBench(t)
 	b.intercept(func(w http.ResponseWriter, req *http.Request) {

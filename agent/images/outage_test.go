@@ -30,7 +30,8 @@ func (b *bench) asTask(t *testing.T, ref string) (longest time.Duration) {
 		if err == nil {
 			return longest
 		}
-		if wantBlame(t, err, task.BlameSource, b.host); t.Failed() {
+		wantBlame(t, err, task.BlameSource, b.host)
+		if t.Failed() {
 			return longest
 		}
 		time.Sleep(time.Second)
@@ -71,15 +72,20 @@ func TestSlowRegistriesAreWaitedFor(t *testing.T) {
 				b.reg.ServeHTTP(w, req)
 			}
 		}, 9 * time.Second, 9 * time.Second},
-		"one connection goes silent within a layer": {func(b *bench, w http.ResponseWriter, req *http.Request, nth int32) {
+		"one connection goes silent within a layer": {func(
+			b *bench, w http.ResponseWriter, req *http.Request, nth int32,
+		) {
 			if nth == 1 {
 				b.sendHalf(w, req, time.Hour)
 			} else {
 				b.reg.ServeHTTP(w, req)
 			}
 		}, 16 * time.Second, 16 * time.Second},
-		"each layer pauses for 75 s, and Range is ignored": {func(b *bench, w http.ResponseWriter, req *http.Request, nth int32) {
-			if req.Header.Del("Range"); nth > 0 {
+		"each layer pauses for 75 s, and Range is ignored": {func(
+			b *bench, w http.ResponseWriter, req *http.Request, nth int32,
+		) {
+			req.Header.Del("Range")
+			if nth > 0 {
 				b.sendHalf(w, req, 75*time.Second)
 			} else {
 				b.reg.ServeHTTP(w, req)
@@ -115,7 +121,8 @@ func TestSlowRegistriesAreWaitedFor(t *testing.T) {
 				began := time.Now()
 				longest := b.asTask(t, b.host+"/app:1")
 				if took := time.Since(began); took > c.within || longest > c.longest {
-					t.Errorf("the image took %s and one attempt %s, want at most %s and %s", took, longest, c.within, c.longest)
+					t.Errorf("the image took %s and one attempt %s, want at most %s and %s",
+						took, longest, c.within, c.longest)
 				}
 			})
 		})
@@ -173,7 +180,8 @@ func TestASilentRegistryIsLeftSoon(t *testing.T) {
 		b.reg.Fail("", registry.Stall, 0)
 		began := time.Now()
 		_, err := b.ensure(t, "o", b.host+"/app:1", nil)
-		if wantBlame(t, err, task.BlameSource, "no data for 10s"); time.Since(began) > 11*time.Second {
+		wantBlame(t, err, task.BlameSource, "no data for 10s")
+		if time.Since(began) > 11*time.Second {
 			t.Errorf("got the failure after %s, want it after 10 s", time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -193,7 +201,8 @@ func TestAFailureOfDNSIsAnOutageUnlessTheNameNeverExisted(t *testing.T) {
 		fail(&net.DNSError{IsNotFound: true})
 		began := time.Now()
 		_, err := b.ensure(t, "o", b.host+"/app:1", nil)
-		if wantBlame(t, err, "", "no host has this name"); time.Since(began) > 0 {
+		wantBlame(t, err, "", "no host has this name")
+		if time.Since(began) > 0 {
 			t.Errorf("a misspelt name took %s", time.Since(began))
 		}
 		fail(&net.DNSError{IsTemporary: true})
@@ -236,7 +245,8 @@ func TestAPullLivesAsLongAsSomebodyWaits(t *testing.T) {
 
 		b.store.Prune()
 		wantFailure(t, ask(10*time.Second), task.PullTimedOut)
-		if time.Sleep(time.Minute); b.store.Loads() != 1 {
+		time.Sleep(time.Minute)
+		if b.store.Loads() != 1 {
 			t.Error("the download has continued after the deadline of its last caller")
 		}
 	})
@@ -259,8 +269,10 @@ func TestPullsAreFewAtOnceAndEachOwnerHasItsOwn(t *testing.T) {
 		time.Sleep(time.Second)
 		b.mustEnsure(t, "bob", b.host+"/quick:1", nil, b.push(t, "quick", "1"))
 		other := time.Since(began)
-		if all.Wait(); other != time.Second || time.Since(began) != 15*time.Second {
-			t.Errorf("another owner was served after %s and six pulls after %s, want 1 s and 15 s", other, time.Since(began))
+		all.Wait()
+		if other != time.Second || time.Since(began) != 15*time.Second {
+			t.Errorf("another owner was served after %s and six pulls after %s, want 1 s and 15 s",
+				other, time.Since(began))
 		}
 	})
 }
@@ -288,7 +300,8 @@ func TestADownloadDoesNotWaitForAFailingOneWithTheSameBase(t *testing.T) {
 			_, err := b.ensure(t, "o", b.host+"/"+repo+":1", nil)
 			wantBlame(t, err, task.BlameSource, "502")
 		}
-		if b.mustEnsure(t, "o", b.host+"/good:1", nil, b.pushOnBase(t, "good", "top")); time.Since(began) > 10*time.Second {
+		b.mustEnsure(t, "o", b.host+"/good:1", nil, b.pushOnBase(t, "good", "top"))
+		if time.Since(began) > 10*time.Second {
 			t.Errorf("three tasks took %s, want at most 5 s for each failure", time.Since(began))
 		}
 	})

@@ -28,9 +28,9 @@ const (
 	// how long a registry counts as reachable after it has responded.
 	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
 
-	// After more than freeRefusals refusals of an image in quick succession, the agent repeats the refusal for refusedFor
-	// without asking the registry. A person who pushes a missing image and tries again thus succeeds at once, while a
-	// batch does not flood the registry.
+	// After more than freeRefusals refusals of an image in quick succession, the agent repeats the refusal for
+	// refusedFor without asking the registry. A person who pushes a missing image and tries again thus succeeds at
+	// once, while a batch does not flood the registry.
 	freeRefusals, refusedFor = 8, 20 * time.Second
 )
 
@@ -42,7 +42,7 @@ type permissionKey struct{ ref, caller string }
 type permission struct {
 	// digest is the digest to which the reference pointed. It is empty if the registry has refused.
 	digest string
-	// counted is as in registry.Resolved.
+	// counted is true if the registry may have counted the request as a pull.
 	counted bool
 	// refusal is the registry's refusal, or nil. refusals counts how many have come in quick succession.
 	refusal  error
@@ -78,8 +78,8 @@ func (p *permissions) isFresh(ref reference, q Request) bool {
 	return last.refusal == nil && time.Now().Before(last.until)
 }
 
-// forget makes the next call of permit ask the registry. If onlyFree is set, forget does nothing where the registry
-// would count that request as a pull.
+// forget makes the next call of permit ask the registry. If onlyFree is set, forget does nothing if the registry may
+// count that request as a pull, which could use up its rate limit.
 func (p *permissions) forget(ref reference, q Request, onlyFree bool) {
 	key := p.keyOf(ref, q)
 	if last, _ := p.known.Peek(key); !onlyFree || !last.counted {
@@ -101,7 +101,7 @@ func (p *permissions) permit(ctx context.Context, ref reference, q Request) (dig
 		key.alone = &q
 	}
 
-	// A task need not wait for retries if the last response can bridge an outage.
+	// A task need not wait for retries if it can fall back on the last permission during an outage.
 	bridged := !always && p.canBridge(ref, last)
 	waiter := q.waiter()
 	waiter.Progress = nil
@@ -118,8 +118,8 @@ func (p *permissions) permit(ctx context.Context, ref reference, q Request) (dig
 		return digest, err
 	}
 	if newer, _ := p.known.Get(key.permissionKey); newer.checked.Equal(last.checked) && !newer.until.After(last.until) {
-		p.cfg.Log.Warn("registry can't be reached, using its last response", "image", ref.asked, "registry", ref.registry,
-			"age", time.Since(last.checked).Round(time.Second), "err", err)
+		p.cfg.Log.Warn("registry can't be reached, using its last response", "image", ref.asked,
+			"registry", ref.registry, "age", time.Since(last.checked).Round(time.Second), "err", err)
 		p.cfg.Metrics.IncrCounter([]string{"images", "stale"}, 1)
 		last.until = time.Now().Add(staleStep)
 		p.known.Add(key.permissionKey, last)
@@ -138,15 +138,16 @@ func (p *permissions) canBridge(ref reference, last permission) bool {
 	})
 }
 
-// check asks the registry for the digest of a reference, and remembers the response. retry is as in
-// registry.Repository.Resolve.
+// check asks the registry for the digest of a reference, and remembers the response. If retry is set, a failed request
+// is retried for a few seconds.
 func (p *permissions) check(ctx context.Context, ref reference, q Request, retry bool) (digest string, _ error) {
 	began := time.Now()
 	resolved, err := p.resolve(ctx, ref, q, retry)
 	p.cfg.Metrics.MeasureSince([]string{"images", "check_ms"}, began)
 	key, now := p.keyOf(ref, q), time.Now()
 	if err == nil {
-		p.known.Add(key, permission{digest: resolved.Digest, counted: resolved.Counted, checked: now, until: now.Add(Fresh)})
+		granted := permission{digest: resolved.Digest, counted: resolved.Counted, checked: now, until: now.Add(Fresh)}
+		p.known.Add(key, granted)
 		return resolved.Digest, nil
 	}
 	p.cfg.Metrics.IncrCounter([]string{"images", "check_errors"}, 1)
@@ -167,8 +168,9 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 	return "", err
 }
 
-// errEngineLogin marks credentials that a registry has refused to the engine. The engine would repeat the login for
-// each request, whereas package registry pauses by itself.
+// errEngineLogin means that a registry has refused the credentials in a request that the engine made. The agent
+// remembers this refusal for Fresh, because the engine, unlike package registry, would repeat the failed login for each
+// request.
 var errEngineLogin = errors.New("the engine's login has failed")
 
 func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (registry.Resolved, error) {
@@ -199,9 +201,8 @@ func (p *permissions) responds(ctx context.Context, ref reference, q Request) bo
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()
-	_, err := p.checks.Do(ctx, checkKey{permissionKey: key}, fetch.Waiter{}, func(ctx context.Context, _ *fetch.Job) (string, error) {
-		return p.check(ctx, ref, q, false)
-	})
+	check := func(ctx context.Context, _ *fetch.Job) (string, error) { return p.check(ctx, ref, q, false) }
+	_, err := p.checks.Do(ctx, checkKey{permissionKey: key}, fetch.Waiter{}, check)
 	return err == nil
 }
 

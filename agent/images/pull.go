@@ -25,13 +25,13 @@ const (
 	// leastGrowth is the factor by which a layer is expected to grow when it is unpacked. It is an estimate, because a
 	// registry does not report unpacked sizes.
 	leastGrowth = 2
-	// unusableFor is how long the agent remembers that the image with a digest can't be run. If a new push can repair the
-	// registry's copy, or the registry has refused the download, the agent remembers that only for refusedFor.
+	// unusableFor is how long the agent remembers that the image with a digest can't be run. If a new push can repair
+	// the registry's copy, or the registry has refused the download, the agent remembers that only for refusedFor.
 	unusableFor = time.Hour
 )
 
-// puller downloads images from registries, and remembers those that it could not use. Each further try would count as
-// a pull at the registry. Its methods are safe for concurrent use.
+// puller downloads images from registries. It remembers the images that turned out to be unusable, because the registry
+// would count each further try as a pull. Its methods are safe for concurrent use.
 type puller struct {
 	cfg        Config
 	registries *registries
@@ -123,12 +123,13 @@ func recipeOf(from *registry.Repository, image registry.Image, digest string) fe
 // ".zstd" in Docker's.
 func hasZstd(l registry.Descriptor) bool { return strings.HasSuffix(l.MediaType, "zstd") }
 
-// needsZstd returns the error for an image that is sound, on an engine that is too old for it.
+// needsZstd returns the error for a valid image whose zstd layers this node's engine is too old to unpack.
 func needsZstd(ref reference, version string) *registry.Error {
 	return &registry.Error{
 		Outcome: task.ImageInvalid,
-		Reason: fmt.Sprintf("image %s has layers that are compressed with zstd, which Docker Engine %s of this node can't "+
-			"unpack; push the image with gzip layers, or upgrade the engine to version 23 or later", ref.asked, version),
+		Reason: fmt.Sprintf("image %s has layers that are compressed with zstd, which Docker Engine %s of this "+
+			"node can't unpack; push the image with gzip layers, or upgrade the engine to version 23 or later",
+			ref.asked, version),
 	}
 }
 

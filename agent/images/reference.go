@@ -14,8 +14,8 @@ import (
 // reference is an image reference in the forms for people, the engine and the registry.
 type reference struct {
 	asked string
-	// local lists the names under which the engine may have a local image. They are fully qualified, so the engine can't
-	// take them for an image id.
+	// local lists the names under which the engine may have a local image. They are fully qualified, so the engine
+	// can't take them for an image id.
 	local []string
 	// registry and path are the two parts of the repository's name, such as "docker.io" and "library/alpine".
 	registry, path string
@@ -36,7 +36,8 @@ func (c Config) parse(asked string) (reference, error) {
 		}
 	}
 	named = refs.TagNameOnly(named)
-	ref := reference{asked: asked, local: []string{named.String()}, registry: refs.Domain(named), path: refs.Path(named)}
+	ref := reference{asked: asked, local: []string{named.String()},
+		registry: refs.Domain(named), path: refs.Path(named)}
 	switch versioned := named.(type) {
 	case refs.Digested: // With a digest, the tag has no meaning.
 		ref = ref.pinned(versioned.Digest().String())

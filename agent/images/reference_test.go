@@ -19,17 +19,23 @@ func TestReferencesInTheirForms(t *testing.T) {
 		at            string
 		plain         bool
 	}{
-		{"xubuntu", "", "docker.io/library/xubuntu:latest", "docker.io/library/xubuntu:latest", "docker.io/library/xubuntu@d", false},
-		{"xubuntu:1", "", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
+		{"xubuntu", "", "docker.io/library/xubuntu:latest", "docker.io/library/xubuntu:latest",
+			"docker.io/library/xubuntu@d", false},
+		{"xubuntu:1", "", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1",
+			"docker.io/library/xubuntu@d", false},
 		{"team/app:1", "", "docker.io/team/app:1", "docker.io/team/app:1", "docker.io/team/app@d", false},
-		{"docker.io/xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
-		{"index.docker.io/team/app:1", "r.test", "docker.io/team/app:1", "docker.io/team/app:1", "docker.io/team/app@d", false},
+		{"docker.io/xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1",
+			"docker.io/library/xubuntu@d", false},
+		{"index.docker.io/team/app:1", "r.test", "docker.io/team/app:1", "docker.io/team/app:1",
+			"docker.io/team/app@d", false},
 		{"xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "r.test/xubuntu:1", "r.test/xubuntu@d", false},
 		{"library/xubuntu:1", "r.test", "docker.io/library/xubuntu:1", "r.test/library/xubuntu:1", "r.test/library/xubuntu@d", false},
 		{"team/app:1", "r.test:5000", "docker.io/team/app:1", "r.test:5000/team/app:1", "r.test:5000/team/app@d", false},
 		{"app:1", "r.test/team", "docker.io/library/app:1", "r.test/team/app:1", "r.test/team/app@d", false},
-		{"xubuntu:1", "docker.io", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu@d", false},
-		{"xubuntu:1@" + digest, "", "docker.io/library/xubuntu:1@" + digest, "docker.io/library/xubuntu@" + digest, "docker.io/library/xubuntu@d", false},
+		{"xubuntu:1", "docker.io", "docker.io/library/xubuntu:1", "docker.io/library/xubuntu:1",
+			"docker.io/library/xubuntu@d", false},
+		{"xubuntu:1@" + digest, "", "docker.io/library/xubuntu:1@" + digest, "docker.io/library/xubuntu@" + digest,
+			"docker.io/library/xubuntu@d", false},
 		{"localhost/app:1", "r.test", "localhost/app:1", "localhost/app:1", "localhost/app@d", true},
 		{"127.0.0.1:5000/app:1", "", "127.0.0.1:5000/app:1", "127.0.0.1:5000/app:1", "127.0.0.1:5000/app@d", true},
 		{"127.9.9.9/app:1", "", "127.9.9.9/app:1", "127.9.9.9/app:1", "127.9.9.9/app@d", true},
@@ -37,7 +43,8 @@ func TestReferencesInTheirForms(t *testing.T) {
 		{"insecure.test/app:1", "", "insecure.test/app:1", "insecure.test/app:1", "insecure.test/app@d", true},
 		{"insecure.test:99/app:1", "", "insecure.test:99/app:1", "insecure.test:99/app:1", "insecure.test:99/app@d", true},
 		{"6:1", "", "docker.io/library/6:1", "docker.io/library/6:1", "docker.io/library/6@d", false},
-		{"69f0aabb", "", "docker.io/library/69f0aabb:latest", "docker.io/library/69f0aabb:latest", "docker.io/library/69f0aabb@d", false},
+		{"69f0aabb", "", "docker.io/library/69f0aabb:latest", "docker.io/library/69f0aabb:latest",
+			"docker.io/library/69f0aabb@d", false},
 	} {
 		cfg := Config{DefaultRegistry: c.deflt, Insecure: []string{"insecure.test"}}.withDefaults()
 		ref, err := cfg.parse(c.asked)

@@ -15,8 +15,8 @@ import (
 	"ecs/proto/api"
 )
 
-// registries connects requests with the registries that they name, following the node's settings. Its methods are safe
-// for concurrent use.
+// registries turns a Request into a registry.Target, using the node's settings for mirrors, certificates and proxies.
+// Its methods are safe for concurrent use.
 type registries struct {
 	cfg    Config
 	client *registry.Client
@@ -61,7 +61,8 @@ func usableAuth(a *task.RegistryAuth) *task.RegistryAuth {
 // target says where and with which credentials an image is read. If only the engine can reach the registry, the Target
 // has no endpoints.
 func (r *registries) target(ctx context.Context, ref reference, q Request) (registry.Target, error) {
-	t := registry.Target{Name: ref.asked, Registry: ref.registry, Path: ref.path, Reference: ref.version, Caller: r.caller(q)}
+	t := registry.Target{Name: ref.asked, Registry: ref.registry, Path: ref.path, Reference: ref.version,
+		Caller: r.caller(q)}
 	if auth := usableAuth(q.Auth); auth != nil && auth.Username == api.RegistryTokenUser {
 		t.Credentials = registry.Credentials{IdentityToken: auth.Password}
 	} else if auth != nil {

@@ -35,10 +35,11 @@ type remoteImages struct {
 
 func newRemoteImages(cfg Config, catalog *cache.Catalog, fetcher *fetch.Fetcher) *remoteImages {
 	source := newRegistries(cfg, catalog)
+	known := newLRU[permissionKey, permission]()
 	return &remoteImages{
 		cfg:         cfg,
 		catalog:     catalog,
-		permissions: &permissions{cfg: cfg, registries: source, catalog: catalog, known: newLRU[permissionKey, permission]()},
+		permissions: &permissions{cfg: cfg, registries: source, catalog: catalog, known: known},
 		puller:      &puller{cfg: cfg, registries: source, fetcher: fetcher, unusable: newLRU[unusableKey, refusal]()},
 		notLocal:    newLRU[string, time.Time](),
 		lastRun:     newLRU[string, string](),
@@ -182,9 +183,9 @@ func (r *remoteImages) permitted(ctx context.Context, ref reference, q Request) 
 func notOnNode(ref reference, err error) *runtime.Failure {
 	return &runtime.Failure{
 		Outcome: task.ImageNotFound,
-		Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node, or registry %s has not confirmed "+
-			"that the task may use it; use the policy missing, or pass registry credentials if the image is private",
-			ref.asked, ref.registry),
+		Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node, or registry %s has not "+
+			"confirmed that the task may use it; use the policy missing, or pass registry credentials if the image "+
+			"is private", ref.asked, ref.registry),
 		Err: err,
 	}
 }

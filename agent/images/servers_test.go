@@ -14,7 +14,7 @@ import (
 	"ecs/test/fake/registry"
 )
 
-// In a bubble, all host names lead to the bench, which tells them apart by the header Host.
+// In a synctest bubble, all host names lead to the test's server, which tells them apart by the Host header.
 
 func TestARepairedTokenServiceIsUsed(t *testing.T) {
 	bubble(t, func(t *testing.T, b *bench) {
@@ -111,8 +111,10 @@ func TestASlowMirrorIsUsedOnlyIfTheRegistryCannotBeReached(t *testing.T) {
 			})
 			b.push(t, "team/app", "1")
 			began := time.Now()
-			if b.asTask(t, "docker.io/team/app:1"); time.Since(began) > within {
-				t.Errorf("with a direct route %v: the image took %s, want at most %s", direct, time.Since(began), within)
+			b.asTask(t, "docker.io/team/app:1")
+			if time.Since(began) > within {
+				t.Errorf("with a direct route %v: the image took %s, want at most %s",
+					direct, time.Since(began), within)
 			}
 		})
 	}

@@ -45,7 +45,8 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, er
 	if errors.Is(err, runtime.ErrNoImage) {
 		if q.Pull == task.PullNever {
 			return runtime.Image{}, &runtime.Failure{Outcome: task.ImageNotFound,
-				Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node; use the policy missing", name)}
+				Reason: fmt.Sprintf("the pull policy is never, and image %s is not on this node; "+
+					"use the policy missing", name)}
 		}
 		image, err = s.fetcher.Fetch(ctx, order, func(ctx context.Context, _ bool) (fetch.Recipe, error) {
 			return s.recipe(ctx, q.Key, digest)

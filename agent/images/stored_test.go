@@ -79,7 +79,8 @@ func (b *storedBench) Release(context.Context, string) {}
 
 func (b *storedBench) Remove(ctx context.Context, tag string) (err error) {
 	b.with(func() {
-		if err = runtime.ErrImageInUse; !b.busy[tag] {
+		err = runtime.ErrImageInUse
+		if !b.busy[tag] {
 			err = b.Store.Remove(ctx, tag)
 		}
 	})
@@ -115,7 +116,8 @@ func (b *storedBench) Manifest(_ context.Context, key string) (*ecsv1.ImageManif
 	m := new(ecsv1.ImageManifest)
 	for id := range strings.SplitSeq(key, "") {
 		// The layers are too large to be downloaded in parallel.
-		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id, Bytes: int64(len(largeLayer)), Unpacked: 1 << 30})
+		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id,
+			Bytes: int64(len(largeLayer)), Unpacked: 1 << 30})
 	}
 	return m, nil
 }
@@ -232,7 +234,9 @@ func TestStoredImagesGiveWayToTheLimitAndTheDisk(t *testing.T) {
 		b.want("x", "x")
 		b.after(time.Hour, "abcdefghi abcdefghij x")
 		b.with(func() { b.spare = 6 << 30 })
-		if err := b.get(b.t.Context(), strings.Repeat("z", 30)); err == nil || errors.As(err, new(*runtime.Failure)) || !strings.Contains(err.Error(), "too little free space") {
+		err := b.get(b.t.Context(), strings.Repeat("z", 30))
+		if err == nil || errors.As(err, new(*runtime.Failure)) ||
+			!strings.Contains(err.Error(), "too little free space") {
 			b.t.Errorf("got %v, want an error of the node, so that another one is tried", err)
 		}
 		b.want("y", "y")

@@ -56,7 +56,8 @@ func TestTheEnginesInsecureRegistriesNeedNoValidCertificate(t *testing.T) {
 			t.Run(fmt.Sprintf("%s TLS=%v", host, config != nil), func(t *testing.T) {
 				t.Parallel()
 				b := newBench(t, nil)
-				b.store.Settings = runtime.PullSettings{Insecure: []string{"named.test:5000", "10.3.0.1:5000"}, InsecureNetworks: networks}
+				b.store.Settings = runtime.PullSettings{Insecure: []string{"named.test:5000", "10.3.0.1:5000"},
+					InsecureNetworks: networks}
 				b.route(map[string]string{host: serve(t, b.reg, config)})
 				digest := b.push(t, "team/app", "1")
 				if insecure {

@@ -51,8 +51,10 @@ func TestImagesThatAnEarlierReleaseHasPulledAreUsedAndRemoved(t *testing.T) {
 // Release 1.4 listed the stored images in the engine in stored-images.json.
 func TestStoredImagesOfAnEarlierReleaseKeepTheirLayers(t *testing.T) {
 	withStored(t, func(b *storedBench) {
-		writeFile(b.t, filepath.Join(b.cfg.Dir, "stored-images.json"), `{"ab":{"owner":"","refs":["ecs.internal/app:1@ab"],
-			"layers":[{"id":"a","bytes":1073741824},{"id":"b","bytes":1073741824}],"used":"2000-01-01T00:00:00Z","complete":true}}`)
+		writeFile(b.t, filepath.Join(b.cfg.Dir, "stored-images.json"), `{"ab":{"owner":"",
+			"refs":["ecs.internal/app:1@ab"],
+			"layers":[{"id":"a","bytes":1073741824},{"id":"b","bytes":1073741824}],
+			"used":"2000-01-01T00:00:00Z","complete":true}}`)
 		b.Put("ecs.internal/a:ab", runtime.StoredImage{ID: "ab"})
 		b.restart()
 		b.restart()

@@ -492,7 +492,7 @@ type StoredImage struct {
 	Platform string // Platform has the form "linux/amd64".
 	Bytes    int64  // Bytes is the size on disk, including layers that are shared with other images.
 	Tagged   bool   // Tagged is true if the image has a tag other than those that agents make.
-	// DiffIDs lists the digests of the uncompressed layers, the lowest first. It is set only for an image in the engine,
-	// and must not be changed.
+	// DiffIDs lists the digests of the uncompressed layers, the lowest first. It is set only for an image in the
+	// engine, and must not be changed.
 	DiffIDs []string
 }

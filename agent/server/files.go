@@ -66,7 +66,8 @@ func (s *AttachServer) FilesUnavailable(
 	if others == 0 {
 		begin := func() error { return nil }
 		next := func(context.Context) ([]byte, error) { return nil, files.ErrStoreFails }
-		_ = s.attempts.SendFiles(ctx, id, begin, next) // It always fails. The leader sees whether the attempt ends.
+		// This upload fails on purpose, which ends the attempt. The leader learns of that from the attempt's result.
+		_ = s.attempts.SendFiles(ctx, id, begin, next)
 	}
 	return &ecsv1.FilesUnavailableAnswer{}, nil
 }

@@ -21,6 +21,7 @@ const (
 	// SilentFor, because a mirror may fetch the whole layer before it responds.
 	StalledFor = time.Minute
 
+	// suspectAfter is how long a request may get no data before Monitor.Suspect blames its source.
 	suspectAfter = 900 * time.Millisecond
 )
 
@@ -133,7 +134,7 @@ func (m *Monitor) Check(patientSince time.Time) error {
 	return nil
 }
 
-// Suspect is like Check for a caller whose time is up, and who can't wait for the limits of this package. It returns an
+// Suspect is like Check, but for a caller whose deadline has passed before Check could detect an outage. It returns an
 // error if a request is failing, or if the download has waited for its source for suspectAfter without getting data.
 func (m *Monitor) Suspect() error {
 	m.mu.Lock()

@@ -48,7 +48,7 @@ func (s *server) send(ctx context.Context, q request) (*http.Response, error) {
 	}
 }
 
-// sendOnce sends a request with the best token other than rejected, and returns that token too.
+// sendOnce sends a request once, and also returns the token that it has used. It does not reuse the token in rejected.
 func (s *server) sendOnce(ctx context.Context, q request, rejected token) (*http.Response, token, error) {
 	state := s.account.read()
 	withPassword := state.challenge.basic && s.credentials().Password != ""
@@ -92,7 +92,7 @@ func (s *server) check(resp *http.Response) *statusError {
 	return failed
 }
 
-// mayNeedLogin reports whether a request that has failed with the token used may succeed after a new login.
+// mayNeedLogin reports whether a failed request may succeed after a new login. used is the token that the request had.
 func (s *server) mayNeedLogin(ctx context.Context, failed *statusError, used token) bool {
 	if used.header == "" {
 		// Some registries hide their repositories behind status 404.
@@ -106,14 +106,15 @@ func (s *server) mayNeedLogin(ctx context.Context, failed *statusError, used tok
 	if !failed.refused() && failed.status != http.StatusBadRequest || !s.learnChallenge(ctx, failed.challenge).bearer {
 		return false
 	}
-	// A token that has worked may have expired. One that has never worked may be from before the caller was given access,
-	// but it may also come from a wrong password, which must not be repeated often.
+	// A token that has worked may have expired. One that has never worked may be from before the caller was given
+	// access, but it may also come from a wrong password, which must not be repeated often.
 	age := time.Since(used.issued)
 	return used.accepted || age > checkTokenWithin || age > time.Second && s.credentials() == Credentials{}
 }
 
-// learnChallenge returns how the server wants callers to log in, after it has refused a request with the challenge
-// sent, which may be zero. Some registries send theirs only for the root of the API, where Docker Engine looks for it.
+// learnChallenge returns how the server wants callers to log in. sent is the challenge with which the server has just
+// refused a request, and may be zero. Some registries send their challenge only for the root of the API, where Docker
+// Engine looks for it.
 func (s *server) learnChallenge(ctx context.Context, sent challenge) challenge {
 	none := challenge{}
 	state := s.account.read()
@@ -153,7 +154,8 @@ func (s *server) credentials() Credentials {
 }
 
 // authorize returns the token for the next request, and logs in if necessary. The token is zero if the server has not
-// asked for one. It is not the token rejected, and if within is not 0, it is at most that old.
+// asked for one. A cached token is not reused if it equals rejected. If within is not 0 and the caller has credentials,
+// a cached token is also not reused if it is older than within.
 func (s *server) authorize(ctx context.Context, within time.Duration, rejected token) (token, error) {
 	if t, known, err := s.knownToken(within, rejected); known {
 		return t, err
@@ -227,9 +229,9 @@ func (s *server) noteAccepted(used token) {
 	})
 }
 
-// noteRefusal records that the server has refused the credentials with the error refused, and returns that error.
-// If the credentials themselves are wrong, the caller's logins at this server pause for a while. Otherwise those for
-// this repository pause, provided that final is set.
+// noteRefusal records that the server has refused the credentials, and returns the error in refused. If the credentials
+// themselves are wrong, all of the caller's logins at this server pause for refusedFor. Otherwise, if final is set,
+// only the logins for this repository pause.
 func (s *server) noteRefusal(ctx context.Context, refused error, final bool) error {
 	due := time.Since(s.account.read().checked) >= refusedFor
 	s.account.update(func(a *accountState) { a.accepted = false })

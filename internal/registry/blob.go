@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// layerPatience is how long a download of a layer is retried without gaining worthResuming bytes. It is long,
-	// because the part that has arrived is lost when the download is given up.
+	// A layer's download is given up if it has been retried for layerPatience without receiving another worthResuming
+	// bytes. That time is long, because giving up loses the part that has arrived.
 	layerPatience, worthResuming = 2 * time.Minute, 64 << 10
 	// firstStall is how long a connection may be silent in the middle of a blob before it is replaced. The time doubles
 	// with each stall, because the server may just be slow.
@@ -83,10 +83,11 @@ func (b *blobCopy) try(ctx context.Context, s *server, watched *outage.Request) 
 		b.stallAfter *= 2
 		return errNoResponse
 	}
-	// Only a response with a length and without a range shows by itself that it has the blob's end.
+	// A response without a Content-Length, or with only a range, may end cleanly before the blob does.
 	mayBeCut := resp.ContentLength < 0 || resp.StatusCode == http.StatusPartialContent
 	written := b.written.Load()
-	// If two responses end at the same offset, the manifest's size is wrong.
+	// A response that ends too early is retried. But if two responses end at the same offset, the blob is complete and
+	// the size in the manifest is wrong.
 	if err == nil && mayBeCut && !b.verified && written < b.wanted.Size && written != b.endedAt {
 		b.endedAt = written
 		return io.ErrUnexpectedEOF
@@ -115,8 +116,10 @@ func (b *blobCopy) request(ctx context.Context, s *server) (_ *http.Response, st
 		resp, err = b.requestForeign(ctx, s, q.header)
 	}
 	failed, responded := errors.AsType[*statusError](err)
+	rejectsRange := hasStatus(err, http.StatusRequestedRangeNotSatisfiable, http.StatusBadRequest,
+		http.StatusNotImplemented)
 	switch {
-	case ranged && hasStatus(err, http.StatusRequestedRangeNotSatisfiable, http.StatusBadRequest, http.StatusNotImplemented):
+	case ranged && rejectsRange:
 		b.noRange = true
 		return b.request(ctx, s)
 	case responded && failed.status == http.StatusNotFound && !failed.redirected:
@@ -137,8 +140,8 @@ func (b *blobCopy) request(ctx context.Context, s *server) (_ *http.Response, st
 	return resp, start, nil
 }
 
-// requestForeign requests a layer from the first of its URLs that serves it. The request has no credentials, and a
-// failure reveals as little as after a redirect.
+// requestForeign requests a layer from the first of its Descriptor.URLs that serves it. The request has no credentials.
+// The error does not say how the servers have failed, because a manifest can name any address.
 func (b *blobCopy) requestForeign(ctx context.Context, s *server, header http.Header) (*http.Response, error) {
 	for _, address := range b.wanted.URLs[:min(len(b.wanted.URLs), maxRedirects)] {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)

@@ -48,7 +48,7 @@ type Client struct {
 	registries *lru.Cache[string, struct{}]
 	transports *lru.Cache[transportKey, *http.Transport]
 	accounts   *lru.Cache[accountKey, *account]
-	// manifests saves a second request for a manifest, which registries would count as another pull.
+	// manifests caches manifests, because a registry would count a second request for one as another pull.
 	manifests *lru.Cache[manifestKey, []byte]
 }
 
@@ -90,7 +90,7 @@ type Endpoint struct {
 	InsecureByAddress func(context.Context) bool
 	// Configured means that the operator has settings for this server, so its token service may have any address.
 	Configured bool
-	// Anonymous keeps the credentials from this server, because they were issued for another one.
+	// Anonymous means that the credentials are not sent to this server, because they were issued for another one.
 	Anonymous bool
 	// NoTags means that the server is not trusted to say which image a tag points to.
 	NoTags bool
@@ -125,8 +125,8 @@ type Target struct {
 	// Endpoints are tried in their order. The last one is the registry itself, and the others are mirrors.
 	Endpoints   []Endpoint
 	Credentials Credentials
-	// Caller identifies the owner together with the Credentials. Tokens, refusals and requests to wait apply to one
-	// Caller only.
+	// Caller identifies the owner together with the Credentials. Tokens, refused logins and Retry-After delays are kept
+	// separately for each Caller.
 	Caller string
 }
 

@@ -18,7 +18,7 @@ import (
 // Error says why an image could not be read, and what that means for a task.
 type Error struct {
 	Outcome task.Outcome
-	// Blame is task.BlameSource or task.BlameAddress if the failure may pass, and is empty otherwise.
+	// Blame is task.BlameSource or task.BlameAddress if the failure may be temporary, and is empty otherwise.
 	Blame task.Blame
 	// Reason is a sentence for the task's owner. It names the image, the registry and the remedy.
 	Reason string
@@ -59,7 +59,8 @@ func (t Target) Denied(cause error) *Error {
 	if t.Credentials == (Credentials{}) {
 		// Registries give the same response for missing and for private images.
 		return newError(task.ImageNotFound, cause, "image %s of registry %s is missing or private; "+
-			"pass registry credentials (creds / registry_auth), or store them with `ecsctl images login`", t.Name, t.Registry)
+			"pass registry credentials (creds / registry_auth), or store them with `ecsctl images login`",
+			t.Name, t.Registry)
 	}
 	return newError(task.ImageDenied, cause, "registry %s denies access to image %s with these credentials; "+
 		"check the username and password (creds / registry_auth) and that this account may pull it. "+
@@ -69,12 +70,14 @@ func (t Target) Denied(cause error) *Error {
 
 // NotFound returns the Error for an image that the registry does not have.
 func (t Target) NotFound(cause error) *Error {
-	return newError(task.ImageNotFound, cause, "registry %s has no image %s; check its name and tag", t.Registry, t.Name)
+	return newError(task.ImageNotFound, cause, "registry %s has no image %s; check its name and tag",
+		t.Registry, t.Name)
 }
 
 // Unavailable returns the Error for a registry that can't be used until somebody changes a name or a setting.
 func (t Target) Unavailable(why string, cause error) *Error {
-	return newError(task.ImageUnavailable, cause, "registry %s of image %s is not available: %s", t.Registry, t.Name, why)
+	return newError(task.ImageUnavailable, cause, "registry %s of image %s is not available: %s",
+		t.Registry, t.Name, why)
 }
 
 // Down returns the Error for an outage of the registry.
@@ -91,14 +94,15 @@ func (t Target) Silent(after time.Duration) error {
 
 // Invalid returns the Error for an image that can't be run.
 func (t Target) Invalid(why string, cause error) *Error {
-	return newError(task.ImageInvalid, cause, "image %s of registry %s can't be run: %s; use another tag or rebuild the image",
-		t.Name, t.Registry, why)
+	return newError(task.ImageInvalid, cause,
+		"image %s of registry %s can't be run: %s; use another tag or rebuild the image", t.Name, t.Registry, why)
 }
 
-// Damaged returns the Error for an image of which the registry has no sound copy. what says what the registry does.
+// Damaged returns the Error for an image of which the registry has no intact copy. what is a phrase such as "sends a
+// corrupt manifest".
 func (t Target) Damaged(what string, cause error) *Error {
-	e := newError(task.ImageInvalid, cause, "registry %s %s of image %s; push the image again, or have the registry checked",
-		t.Registry, what, t.Name)
+	e := newError(task.ImageInvalid, cause,
+		"registry %s %s of image %s; push the image again, or have the registry checked", t.Registry, what, t.Name)
 	e.Repairable = true
 	return e
 }
@@ -219,6 +223,6 @@ func explainCertificate(err *tls.CertificateVerificationError, dir string) strin
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		return "its certificate has expired or is not valid yet; renew it, or check the clock of this node"
 	}
-	return "its certificate is not trusted on this node; the operator can put the certificate of the registry's CA into " +
-		filepath.Join(dir, "ca.crt")
+	return "its certificate is not trusted on this node; " +
+		"the operator can put the certificate of the registry's CA into " + filepath.Join(dir, "ca.crt")
 }

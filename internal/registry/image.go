@@ -29,9 +29,9 @@ type Image struct {
 	DiffIDs []string
 }
 
-// Image reads the manifest and the configuration of the image with a digest. It fails with the outcome
-// task.ImageInvalid if the image can't run on the platform node, such as "linux/amd64", or if its compressed layers
-// have more than maxBytes. A negative maxBytes means no limit.
+// Image reads the manifest and the configuration of the image with a digest. node is the node's platform, such as
+// "linux/amd64". Image fails with the outcome task.ImageInvalid if the image can't run on that platform, or if its
+// compressed layers have more than maxBytes. A negative maxBytes means no limit.
 func (r *Repository) Image(ctx context.Context, digest, node string, maxBytes int64) (Image, error) {
 	m, err := r.manifest(ctx, digest)
 	if err != nil {
@@ -70,14 +70,18 @@ func (r *Repository) Image(ctx context.Context, digest, node string, maxBytes in
 
 // checkManifest rejects a manifest that does not describe a container image of at most maxBytes.
 func (r *Repository) checkManifest(m manifest, maxBytes int64) error {
-	configTypes := []string{"application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json",
-		"application/octet-stream", "application/json", "text/html", ""}
+	configTypes := []string{
+		"application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json",
+		"application/octet-stream", "application/json", "text/html", "",
+	}
 	if !slices.Contains(configTypes, m.Config.MediaType) || !isDigest(m.Config.Digest) || m.Config.Size > maxDocument {
-		return r.target.Invalid(fmt.Sprintf("it is no container image: its configuration has the type %.100q and %d bytes",
-			m.Config.MediaType, m.Config.Size), nil)
+		why := fmt.Sprintf("it is no container image: its configuration has the type %.100q and %d bytes",
+			m.Config.MediaType, m.Config.Size)
+		return r.target.Invalid(why, nil)
 	}
 	if len(m.Layers) > maxLayers {
-		return r.target.Invalid(fmt.Sprintf("it has %d layers, and at most %d are possible", len(m.Layers), maxLayers), nil)
+		why := fmt.Sprintf("it has %d layers, and at most %d are possible", len(m.Layers), maxLayers)
+		return r.target.Invalid(why, nil)
 	}
 	var sum int64
 	for _, l := range m.Layers {
@@ -108,9 +112,11 @@ func parseConfig(text []byte, layers int, node string) (diffIDs []string, _ erro
 	}
 	switch {
 	case len(c.RootFS.DiffIDs) != layers:
-		return nil, fmt.Errorf("its manifest has %d layers, but its configuration has %d", layers, len(c.RootFS.DiffIDs))
+		return nil, fmt.Errorf("its manifest has %d layers, but its configuration has %d",
+			layers, len(c.RootFS.DiffIDs))
 	case len(c.Config) > api.MaxImageConfig || len(c.OS)+len(c.Architecture) > 100:
-		return nil, fmt.Errorf("its platform is invalid, or its settings have more than %s", api.Size(api.MaxImageConfig))
+		return nil, fmt.Errorf("its platform is invalid, or its settings have more than %s",
+			api.Size(api.MaxImageConfig))
 	}
 	for _, id := range c.RootFS.DiffIDs {
 		if !isDigest(id) || !strings.HasPrefix(id, "sha256:") {

@@ -68,8 +68,8 @@ func (p platform) rank(node platform) int {
 	return noMatch
 }
 
-// CheckPlatform returns an error unless an image for the platform image can run on the platform node. Both have the
-// form "linux/amd64". Like Docker Engine, it accepts an image whose architecture is missing or unknown.
+// CheckPlatform returns an error unless an image can run on a node. Both arguments are platforms of the form
+// "linux/amd64". Like Docker Engine, it accepts an image whose architecture is missing or unknown.
 func CheckPlatform(image, node string) error {
 	own, nodes := parsePlatform(image), parsePlatform(node)
 	// Docker Engine 20.10 crashes on an operating system that is spelt "Linux".
@@ -79,7 +79,7 @@ func CheckPlatform(image, node string) error {
 	return nil
 }
 
-// choosePlatform returns the digest of the entry in an index that suits the platform node best.
+// choosePlatform returns the digest of the entry in an index that best suits node, which is the node's platform.
 func choosePlatform(entries []Descriptor, node string) (digest string, _ error) {
 	var others []string
 	best := noMatch

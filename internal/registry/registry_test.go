@@ -96,11 +96,13 @@ func TestATokenServiceMustBeSafe(t *testing.T) {
 				w.Header().Set("Docker-Content-Digest", "sha256:"+strings.Repeat("0", 64))
 			}
 		}))
-		client := NewClient(Config{Log: slog.New(slog.DiscardHandler), Dial: func(context.Context, string, string) (net.Conn, error) {
+		toServer := func(context.Context, string, string) (net.Conn, error) {
 			return net.Dial("tcp", server.Listener.Addr().String())
-		}})
+		}
+		client := NewClient(Config{Log: slog.New(slog.DiscardHandler), Dial: toServer})
 		trusted := server.Client().Transport.(*http.Transport).TLSClientConfig
-		_, err := client.Open(Target{Path: "app", Reference: "1", Credentials: Credentials{Username: "u", Password: "p"},
+		_, err := client.Open(Target{
+			Path: "app", Reference: "1", Credentials: Credentials{Username: "u", Password: "p"},
 			Endpoints: []Endpoint{{Host: "example.com", TLS: trusted, Configured: c.configured, CertsDir: "/certs"}},
 		}).Resolve(t.Context(), true)
 		client.Close()
@@ -110,7 +112,8 @@ func TestATokenServiceMustBeSafe(t *testing.T) {
 		if c.says == "" && (failed || tokens != 1) {
 			t.Errorf("%s: got %v after %d logins, want success", c.realm, err, tokens)
 		}
-		if c.says != "" && (!failed || failure.Outcome != task.ImageUnavailable || tokens > 0 || !strings.Contains(failure.Reason, c.says)) {
+		if c.says != "" && (!failed || failure.Outcome != task.ImageUnavailable || tokens > 0 ||
+			!strings.Contains(failure.Reason, c.says)) {
 			t.Errorf("%s: got %v after %d logins, want %q and no login", c.realm, err, tokens, c.says)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 const (
 	// The pause before a retry begins at firstPause and doubles up to longestPause. Its length varies at random.
 	firstPause, longestPause = 300 * time.Millisecond, 10 * time.Second
-	// doubtfulFor is how long a failure is retried that is probably permanent, such as a missing layer or a closed port
-	// at which no registry is known.
+	// doubtfulFor is how long a request is retried if its failure is probably permanent, such as a missing layer or a
+	// closed port at which no registry is known.
 	doubtfulFor = 1500 * time.Millisecond
 	// mirrorWithin is how long a mirror may take for a small document before the next server is asked.
 	// slowMirrorWithin is a mirror's time limit if the registry can't be reached.
@@ -134,7 +134,8 @@ func (r *Repository) tryServers(ctx context.Context, op operation, watched *outa
 		}
 		err := tryServer(ctx, op, s, watched, within)
 		if err != nil {
-			r.client.cfg.Log.Debug("a request has failed", "server", s.Host, "image", r.target.Name, "err", Clean(err.Error()))
+			r.client.cfg.Log.Debug("a request has failed", "server", s.Host, "image", r.target.Name,
+				"err", Clean(err.Error()))
 			failures = append(failures, s.explain(ctx, err))
 		}
 		return err == nil
@@ -153,7 +154,8 @@ func (r *Repository) tryServers(ctx context.Context, op operation, watched *outa
 		return nil
 	}
 	if len(failures) == 0 {
-		return r.target.Unavailable("its hosts.toml allows no server to resolve tags; name the image by its digest", nil)
+		return r.target.Unavailable("its hosts.toml allows no server to resolve tags; "+
+			"name the image by its digest", nil)
 	}
 	own := failures[len(failures)-1]
 	if own.Outcome != task.ImageUnavailable || errors.As(own, new(*statusError)) && own.Blame == task.BlameSource {

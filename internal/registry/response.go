@@ -107,7 +107,7 @@ func readBody(resp *http.Response, limit int64, within time.Duration) ([]byte, e
 	return body, err
 }
 
-// Clean returns the first line of a foreign text, shortened and without unprintable characters.
+// Clean returns the first line of an untrusted text, shortened and without unprintable characters.
 func Clean(foreign string) string {
 	const most = 300
 	first, _, _ := strings.Cut(foreign, "\n")

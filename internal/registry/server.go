@@ -132,7 +132,8 @@ func (s *server) exchangeOver(ctx context.Context, via route, q request, authori
 }
 
 // repeatWithToken handles a redirect to another registry that wants a token, as when a vendor's own domain leads to
-// Docker Hub. That registry gets only an anonymous token. If there is none, the result is the response refused.
+// Docker Hub. That registry gets only an anonymous token. If no token can be obtained, repeatWithToken returns the
+// original response, refused.
 func (s *server) repeatWithToken(ctx context.Context, refused *http.Response, via route, isBlob bool) (
 	*http.Response, error) {
 	asked, req := parseChallenge(refused.Header), refused.Request
@@ -201,7 +202,8 @@ func (s *server) follow(req *http.Request, via route, isBlob bool) (*http.Respon
 	return resp, err
 }
 
-// guard is the http.RoundTripper of a server. It refuses unsafe requests, and notes what each host turns out to be.
+// guard is the http.RoundTripper of a server. It refuses unsafe requests, and records which hosts have a private
+// address and which respond like a registry.
 type guard struct {
 	server *server
 	via    route

@@ -86,7 +86,8 @@ func (s *server) mayUsePrivateRealm(realm *url.URL) bool {
 	return s.client.private.Contains(s.Host)
 }
 
-func (s *server) getToken(ctx context.Context, via route, realm url.URL, form url.Values, login Credentials) (token, error) {
+func (s *server) getToken(ctx context.Context, via route, realm url.URL, form url.Values, login Credentials) (
+	token, error) {
 	query := realm.Query()
 	for name, values := range form {
 		query[name] = values

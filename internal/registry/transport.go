@@ -147,7 +147,8 @@ func roundTrip(t *http.Transport, req *http.Request) (*http.Response, error) {
 	for waiting := true; waiting; {
 		select {
 		case next := <-results:
-			failed := next.err != nil || next.resp.StatusCode >= 500 || next.resp.StatusCode == http.StatusTooManyRequests
+			failed := next.err != nil || next.resp.StatusCode >= 500 ||
+				next.resp.StatusCode == http.StatusTooManyRequests
 			waiting = failed && next.try > 0
 			if !waiting {
 				first = next

@@ -272,7 +272,8 @@ type Attempt struct {
 	RetryAt time.Time
 	// PassedOn means that the program never started, and that the task was queued for another node. That costs no retry.
 	PassedOn bool
-	// SourceFailed means that the attempt was passed on with BlameSource. It is set since log version 10.
+	// SourceFailed means that PassedOn is set because the image's registry or the object store was failing
+	// (BlameSource). It is recorded only in log version 10 and later.
 	SourceFailed bool
 }
 

@@ -109,7 +109,7 @@ type try struct {
 }
 
 // repeat calls the control nodes in turn until one succeeds. It begins with a random one, to spread the load. It
-// reports to the outage.Monitor of ctx, with the given limit for silence.
+// reports to the outage.Monitor of ctx, which counts a silence longer than limit as an outage.
 func (c *Client) repeat(ctx context.Context, limit time.Duration, call func(*try) error) error {
 	watched := outage.Begin(ctx, limit, func(after time.Duration) error {
 		return fmt.Errorf("%w (no data for %s)", ErrUnavailable, after)
@@ -140,7 +140,8 @@ func (c *Client) repeat(ctx context.Context, limit time.Duration, call func(*try
 	}
 }
 
-func (c *Client) once(ctx context.Context, turn uint, watched *outage.Request, call func(*try) error) (advanced bool, _ error) {
+func (c *Client) once(ctx context.Context, turn uint, watched *outage.Request, call func(*try) error) (
+	advanced bool, _ error) {
 	addrs := slices.Sorted(slices.Values(c.Controls()))
 	if len(addrs) == 0 {
 		return false, errors.New("no control node is known")
@@ -152,7 +153,8 @@ func (c *Client) once(ctx context.Context, turn uint, watched *outage.Request, c
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &try{BlobsClient: rpc.NewBlobsClient(conn), ctx: ctx, watched: watched, silent: time.AfterFunc(silence, cancel)}
+	t := &try{BlobsClient: rpc.NewBlobsClient(conn), ctx: ctx, watched: watched}
+	t.silent = time.AfterFunc(silence, cancel)
 	defer t.silent.Stop()
 	err = call(t)
 	return t.advanced, err

@@ -1,4 +1,5 @@
-// Package cache lists the images that the agent has fetched, and removes those that are obsolete, damaged or in the way.
+// Package cache lists the images that the agent has fetched. It removes images that are obsolete or damaged, and unused
+// images when disk space is needed.
 //
 // A node keeps an image in one of two forms: unpacked by the agent (package unpackstore), or in Docker Engine. The
 // Catalog covers both forms and all sources. It also decides whose layers an owner may reuse.
@@ -87,8 +88,8 @@ func (c *Catalog) Find(ctx context.Context, q Query) (runtime.StoredImage, error
 			return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, nil
 		}
 	}
-	// The engine alone can't say whether a loaded image is usable, because its containerd image store shows a tag before
-	// the image is fully unpacked.
+	// The engine alone can't say whether a loaded image is usable, because its containerd image store shows a tag
+	// before the image is fully unpacked.
 	if tag := c.engine.tag(q.Name); c.engine.use(tag, q) {
 		image, err := c.cfg.Engine.Inspect(ctx, tag)
 		if !errors.Is(err, runtime.ErrNoImage) {
@@ -114,7 +115,7 @@ type Image struct {
 	// Handle identifies this copy of the image: by its id if Unpacked is set, and by its name in the engine otherwise.
 	Handle   string
 	Unpacked bool
-	// Name is as in Query. It is empty for an unpacked layer that belongs to no image.
+	// Name has the same form as Query.Name. It is empty for an unpacked layer that belongs to no image.
 	Name  string
 	Owner string
 	// Refs lists the references with which tasks have most recently asked for the image.
@@ -123,7 +124,8 @@ type Image struct {
 	Used   time.Time
 	// Usable is false for an image that is damaged or incomplete.
 	Usable bool
-	// Foreign means that somebody else has brought the image to the engine, so the agent never removes it.
+	// Foreign means that the image was pulled into the engine by someone other than the agent, such as the operator.
+	// The agent never removes such an image.
 	Foreign bool
 	// Deleted means that the image was deleted from the cluster's object store.
 	Deleted bool
@@ -205,8 +207,8 @@ func (c *Catalog) Has(matches func(repository, digest string) bool) bool {
 	})
 }
 
-// LastDigest returns the digest of the image that was most recently in use among those for a reference to a registry,
-// or "".
+// LastDigest returns the digest of the most recently used registry image that tasks have requested as ref. It returns
+// "" if the node has no such image.
 func (c *Catalog) LastDigest(ref string) (digest string) {
 	var last time.Time
 	for _, image := range c.List(nil) {

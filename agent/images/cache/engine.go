@@ -27,13 +27,13 @@ type engineImages struct {
 	entries map[string]*entry
 }
 
-// entry describes an image in the engine. Its exported fields are saved as JSON. Fields that Image has too mean the
-// same there.
+// entry describes an image in the engine. Its exported fields are saved as JSON. Name, Owner, Layers, Refs, Used and
+// Foreign are documented in the type Image.
 type entry struct {
 	Name  string `json:"name"`
 	Owner string `json:"owner"`
-	// Entitled lists the owners who have downloaded every layer of an image from a registry, for this or for an earlier
-	// image.
+	// Entitled lists the owners who may use all layers of this registry image. Each of them has proved its access by
+	// downloading the layers, for this image or for an earlier one.
 	Entitled []string  `json:"entitled,omitempty"`
 	Layers   []Layer   `json:"layers"`
 	Refs     []string  `json:"refs"`
@@ -44,7 +44,7 @@ type entry struct {
 	Foreign  bool      `json:"foreign,omitempty"`
 	// Contents lists the content digests of a stored image's layers. The leader uses them to place tasks.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed is as in Reuse.
+	// Borrowed is the value of Reuse.Borrowed with which a stored image was loaded.
 	Borrowed []string `json:"borrowed,omitempty"`
 	// fetching counts the loads and pulls of the image that are in progress.
 	fetching int
@@ -78,7 +78,7 @@ func (image *entry) usableLayers(q Query) int {
 	case fromRegistry != (q.Repository() != ""):
 		return 0
 	case !fromRegistry:
-		// The ids of stored layers are random, and the control nodes tell them only for an owner's own images.
+		// The ids of stored layers are random, and the control nodes reveal them only to the image's owner.
 		return len(image.Layers)
 	case slices.Contains(image.Entitled, q.Owner):
 		return len(image.Layers)
@@ -124,7 +124,8 @@ func (e *engineImages) protect(handle string) {
 	}
 }
 
-// list does the work of Catalog.List. users is as in isRunning.
+// list does the work of Catalog.List for the images in the engine. users maps each digest to the owners whose tasks use
+// it.
 func (e *engineImages) list(users map[string][]string) (all []Image) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -51,7 +51,7 @@ func (e *engineImages) migrate(cfg Config) {
 	if len(stored)+len(pulled) > 0 && !e.file.Write(&e.mu, e.entries) {
 		return
 	}
-	// A list that can't be deleted is only migrated again.
+	// The errors are ignored, because a list that can't be deleted is just migrated again at the next start.
 	_ = os.Remove(storedPath)
 	_ = os.Remove(pulledPath)
 }

@@ -13,13 +13,13 @@ import (
 type Reuse struct {
 	// Layers is the number of the image's lowest layers that the engine has, and that the owner may use.
 	Layers int
-	// Borrowed lists those of the reused layers whose compressed files the engine may lack, because it has them from
-	// another source. These are always the lowest layers. Each element is the digest by which the engine knows the
+	// Borrowed lists the reused layers that the engine got from another source, so that it may have them only in
+	// unpacked form. These are always the lowest layers. Each element is the digest by which the engine knows the
 	// uncompressed layer.
 	Borrowed []string
 }
 
-// Load is an image on its way into the engine. It is not safe for concurrent use.
+// Load tracks the loading of one image into the engine. It is not safe for concurrent use.
 type Load struct {
 	// Tag is the tag that the image must get.
 	Tag   string
@@ -36,8 +36,9 @@ type Load struct {
 // BeginLoad records that an image is about to be loaded into the engine, and finds the layers that it can reuse. The
 // caller must call End.
 //
-// contents and base are used for a stored image only. contents lists the content digests of its layers. base lists the
-// digests of those of its lowest layers that the engine has as part of the owner's image from another source.
+// contents and base are used for a stored image only. contents lists the content digests of its layers. If the image
+// was built on another image of the same owner that the engine still has, base lists the digests of the layers that the
+// two images share.
 func (c *Catalog) BeginLoad(ctx context.Context, q Query, layers []Layer, contents, base []string) *Load {
 	e := c.engine
 	l := &Load{Tag: e.tag(q.Name), images: e, query: q, layers: slices.Clone(layers)}
@@ -121,7 +122,7 @@ func (l *Load) reuseFrom(other *entry) {
 	}
 }
 
-// reusePulled reuses layers of the images that the engine has pulled itself, as it did for earlier releases.
+// reusePulled looks for reusable layers in the images that the engine has pulled itself, and updates l.Reuse.
 func (l *Load) reusePulled(ctx context.Context, c *Catalog) {
 	for _, image := range c.engine.list(nil) {
 		repository, _, _ := splitName(image.Name)
@@ -144,7 +145,7 @@ func (l *Load) reusePulled(ctx context.Context, c *Catalog) {
 	}
 }
 
-// Overtaken reports whether another Load has completed the image. It then sets OnlyVerify.
+// Overtaken reports whether a concurrent Load has finished loading the same image. If so, it sets OnlyVerify.
 func (l *Load) Overtaken() bool {
 	l.images.mu.Lock()
 	defer l.images.mu.Unlock()

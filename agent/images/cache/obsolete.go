@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// keepReplaced is how long the node keeps layers whose image the cluster's object store has dropped. The image's next
-// version can then reuse them.
+// keepReplaced is how long the node keeps the layers of an image that was deleted from the cluster's object store. The
+// image's next version can then reuse them.
 const keepReplaced = 24 * time.Hour
 
 // RemoveUseless removes the images that are damaged or incomplete. It also removes each unpacked layer that belongs to
-// no image and has been unused for keepReplaced. It forgets the foreign images that have left the engine.
+// no image and has been unused for keepReplaced. It drops the entries of foreign images (see Image.Foreign) that the
+// engine no longer has.
 func (c *Collector) RemoveUseless(ctx context.Context) {
 	cfg := c.catalog.cfg
 	cfg.Unpacked.Retire(cfg.Damage.DamagedDirs()...)
@@ -23,7 +24,7 @@ func (c *Collector) RemoveUseless(ctx context.Context) {
 	c.alone(ctx, func() {
 		for _, image := range c.list() {
 			unused := time.Since(image.Used)
-			// The engine may complete a pull after the agent has given up, so such an image gets some time.
+			// The engine may complete a pull after the agent has given up, so an incomplete pull is kept for idleAfter.
 			pending := !image.Unpacked && (image.InUse || image.Handle == image.Name && unused < idleAfter)
 			abandoned := image.Unpacked && image.Name == "" && unused > keepReplaced
 			if !image.Usable && !pending || abandoned {

@@ -112,7 +112,7 @@ func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 			if wait.Signal(ctx, c.done) != nil {
 				return false
 			}
-			// Without first checksums, another check could not find damage either.
+			// Repeating the check is useless if no earlier checksums exist to compare with.
 			worthRepeating := c.aborted && d.DamagedWith(id) == nil && d.Layers(id) != nil
 			if !worthRepeating {
 				break

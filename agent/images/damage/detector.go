@@ -35,7 +35,7 @@ type Layer struct {
 
 // imageRecord is what a Detector knows about one image. Its exported fields are stored on disk as JSON.
 type imageRecord struct {
-	// Name is the image's name in the node's image cache (package images).
+	// Name is the image's name in the node's image cache (package cache).
 	Name string `json:"name"`
 	// Aliases lists further names of the image. Docker gives equal images the same id, whatever their source.
 	Aliases []string `json:"aliases,omitempty"`
@@ -110,7 +110,8 @@ func (d *Detector) Fetched(id, name, digest string, began time.Time) {
 	d.images[id] = &imageRecord{Name: name, Digest: digest, Began: began, Ended: time.Now()}
 }
 
-// Forget drops a name of an image that was removed from the node. The record goes with its last name.
+// Forget drops one name of an image that was removed from the node. It deletes the image's record if that was the last
+// name.
 func (d *Detector) Forget(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

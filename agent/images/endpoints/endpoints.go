@@ -90,7 +90,8 @@ func apiRoot(path string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(path, "/"), "/v2") + "/v2"
 }
 
-// endpoint returns the server host with the settings that the operator has made under the given name.
+// endpoint returns the Endpoint for the server at host. It applies the certificates and other settings that the
+// operator has configured for name.
 func (s Settings) endpoint(name, host string) (registry.Endpoint, error) {
 	proxy := s.proxy()
 	e := registry.Endpoint{Host: host, Insecure: s.isInsecure(name), Proxy: proxy.ProxyFunc()}
@@ -137,7 +138,8 @@ func (s Settings) OnlyEngineReaches(name string) bool {
 // isInsecure reports whether a registry needs no valid certificate, judging by its name alone.
 func (s Settings) isInsecure(name string) bool {
 	bare := (&url.URL{Host: name}).Hostname()
-	if slices.Contains(s.Insecure, name) || slices.Contains(s.Insecure, bare) || slices.Contains(s.Engine.Insecure, name) {
+	listedByAgent := slices.Contains(s.Insecure, name) || slices.Contains(s.Insecure, bare)
+	if listedByAgent || slices.Contains(s.Engine.Insecure, name) {
 		return true
 	}
 	ip, err := netip.ParseAddr(bare)

@@ -112,7 +112,8 @@ func (h hostSettings) can(capability string) bool {
 	return len(h.Capabilities) == 0 || slices.ContainsFunc(h.Capabilities, matches)
 }
 
-// configured converts one server of the hosts.toml in dir, which belongs to the registry name.
+// configured returns the Endpoint for the server h, which is listed in the hosts.toml in dir. name is the registry to
+// which that file belongs.
 func (s Settings) configured(name, dir string, h hostSettings) (registry.Endpoint, error) {
 	address := cmp.Or(h.address, hostOf(name))
 	if !strings.Contains(address, "://") {

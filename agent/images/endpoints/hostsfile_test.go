@@ -49,7 +49,8 @@ func describe(t *testing.T, dirName, text string) (all []string) {
 
 func TestAHostsFileListsTheServersInOrder(t *testing.T) {
 	want := []string{
-		"z.test/cache/v2 plain=false insecure=true login=false tags=false ns=registry.test:5000 ca=false map[X-Team:[a b]]",
+		"z.test/cache/v2 plain=false insecure=true login=false tags=false ns=registry.test:5000 ca=false " +
+			"map[X-Team:[a b]]",
 		"a.test/v2/team plain=true insecure=false login=false tags=true ns=registry.test:5000 ca=false map[]",
 		"registry.test:5000/v2 plain=false insecure=false login=true tags=true ns= ca=true map[]",
 	}

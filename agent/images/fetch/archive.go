@@ -27,13 +27,13 @@ const (
 	mediaTypeLayer      = "application/vnd.oci.image.layer.v1.tar+gzip"
 	mediaTypePlainLayer = "application/vnd.oci.image.layer.v1.tar"
 
-	// An archive takes one layer after the other. To save round trips, up to layersAhead layers of at most maxAhead bytes
-	// are downloaded into memory before their turn.
+	// Layers are written to an archive one after the other. To save round trips, up to layersAhead layers of at most
+	// maxAhead bytes each are downloaded into memory in advance.
 	layersAhead, maxAhead = 8, 4 << 20
 )
 
-// errWrongSize means that a registry's manifest states a wrong size for a sound layer. The archive must be corrected and
-// written again, because a tar states the size of a file before its content.
+// errWrongSize means that a registry's manifest states a wrong size for an intact layer. The archive must be corrected
+// and written again, because a tar states the size of a file before its content.
 var errWrongSize = errors.New("a layer does not have the size that its manifest states")
 
 // descriptor refers to a file of an OCI image layout.
@@ -50,7 +50,7 @@ func (d descriptor) path() string { return "blobs/" + strings.Replace(d.Digest, 
 type archive struct {
 	recipe Recipe
 	load   *cache.Load
-	// noZstd means that the engine needs layers with zstd uncompressed.
+	// noZstd means that the engine can't read zstd, so such layers must be decompressed for it.
 	noZstd bool
 	// arrived counts the bytes that the current call of write has downloaded.
 	arrived counter
@@ -60,7 +60,8 @@ type archive struct {
 	mayComplete func(context.Context) error
 }
 
-// isPlain reports whether the engine gets a layer without its compression. Engines recognize that by the content.
+// isPlain reports whether a layer is decompressed before it is sent to the engine. The engine detects the compression
+// from the layer's content, so the media type need not change.
 func (a *archive) isPlain(l Layer) bool { return a.noZstd && l.TarBytes > 0 }
 
 func (a *archive) describe(l Layer) descriptor {
@@ -72,9 +73,9 @@ func (a *archive) describe(l Layer) descriptor {
 
 // write downloads the layers that the engine lacks, and writes the archive.
 //
-// The archive has two indexes, because each image store accepts missing layers in only one format. The classic store
-// reads manifest.json, and the containerd store reads index.json. They come last, so that an archive with an unverified
-// layer is no image.
+// The archive has two indexes, because each of Docker's two image stores accepts omitted layers in only one format. The
+// classic store reads manifest.json, and the containerd store reads index.json. The indexes are written last, so the
+// engine can't create an image before all layers are verified.
 func (a *archive) write(ctx context.Context, to io.Writer) error {
 	w := &tarWriter{out: tar.NewWriter(to)}
 	if err := a.writeLayers(ctx, w); err != nil {
@@ -111,7 +112,8 @@ func (a *archive) write(ctx context.Context, to io.Writer) error {
 	manifest.Annotations = map[string]string{"io.containerd.image.name": a.load.Tag}
 	w.file("oci-layout", encode(object{"imageLayoutVersion": "1.0.0"}))
 	w.file("index.json", encode(object{"schemaVersion": 2, "manifests": []descriptor{manifest}}))
-	w.file("manifest.json", encode([]object{{"Config": config.path(), "RepoTags": []string{a.load.Tag}, "Layers": paths}}))
+	classic := object{"Config": config.path(), "RepoTags": []string{a.load.Tag}, "Layers": paths}
+	w.file("manifest.json", encode([]object{classic}))
 	if w.err != nil {
 		return w.err
 	}
@@ -137,7 +139,8 @@ func (a *archive) config() ([]byte, error) {
 // pendingLayer is a layer that an archive needs.
 type pendingLayer struct {
 	Layer
-	// early is closed when a download into memory has ended. It is nil if the layer is downloaded in its turn.
+	// early is closed when the advance download into content has ended. It is nil if the layer is streamed straight
+	// into the archive.
 	early   chan struct{}
 	content bytes.Buffer
 	size    int64
@@ -281,7 +284,8 @@ func (w *tarWriter) file(name string, content []byte) {
 }
 
 func (w *tarWriter) blob(mediaType string, content []byte) descriptor {
-	d := descriptor{MediaType: mediaType, Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(content)), Size: int64(len(content))}
+	digest := fmt.Sprintf("sha256:%x", sha256.Sum256(content))
+	d := descriptor{MediaType: mediaType, Digest: digest, Size: int64(len(content))}
 	w.file(d.path(), content)
 	return d
 }

@@ -24,7 +24,7 @@ type Calls[K comparable, V any] struct {
 	closed bool
 }
 
-// Job is the work of one call.
+// Job holds the state of one call that the work function shares with the callers that wait for it.
 type Job struct {
 	cancel  context.CancelFunc
 	monitor outage.Monitor
@@ -44,22 +44,24 @@ type call[V any] struct {
 	value V
 	err   error
 
-	// until is the latest deadline of a caller. expiry cancels the call at that time, and runs only while the call has no
-	// callers. Both are guarded by Calls.mu.
+	// until is the latest deadline of a caller. expiry cancels the call at that time, and runs only while the call has
+	// no callers. Both are guarded by Calls.mu.
 	until  time.Time
 	expiry *time.Timer
 }
 
 // Waiter says how a caller waits for a call.
 type Waiter struct {
-	// Progress is optional, and is as in images.Request.
+	// Progress is optional. It is called as described for images.Request.Progress.
 	Progress func(done, total int64)
 	Patience Patience
-	// BlamesSource makes a deadline that passes while the source is in trouble count as an outage, not as a timeout.
+	// BlamesSource applies if the caller's deadline passes while the source is failing or silent. Do then returns the
+	// source's error instead of the timeout.
 	BlamesSource bool
 }
 
-// Patience says when a caller leaves a call whose source does not work. See outage.Monitor.Check.
+// Patience says how long a caller keeps waiting while the image's source is failing or silent. See
+// outage.Monitor.Check.
 type Patience int
 
 const (
@@ -67,7 +69,8 @@ const (
 	Brief Patience = iota
 	// Long is for a task that has tried other nodes before. It tolerates a longer silence.
 	Long
-	// Unlimited is for a caller that occupies no capacity. It waits for the call's result.
+	// Unlimited is for a caller that occupies no capacity on the node, such as a prewarm request. Such a caller waits
+	// for the call's result even during an outage.
 	Unlimited
 )
 

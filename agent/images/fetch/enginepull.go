@@ -102,8 +102,8 @@ func (e *enginePuller) pull(ctx context.Context, name string, p EnginePull, prog
 	return Reword(p.Target, err)
 }
 
-// Reword converts a *runtime.Failure of the engine's own request to a registry into a *registry.Error, so that tasks
-// get the same messages whoever asks the registry. It returns other errors unchanged.
+// Reword converts a *runtime.Failure of the engine's own request to a registry into a *registry.Error. Tasks thus get
+// the same messages whether the engine or the agent has made the request. Reword returns other errors unchanged.
 func Reword(t registry.Target, err error) error {
 	f, ok := errors.AsType[*runtime.Failure](err)
 	if !ok {

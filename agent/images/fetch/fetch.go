@@ -49,20 +49,21 @@ type Layer struct {
 	Copy func(ctx context.Context, to io.Writer) error
 	// Digest is the digest of the compressed layer, and DiffID is that of the uncompressed one.
 	Digest, DiffID string
-	// Bytes is the compressed size, and Unpacked is the size on the disk. Both may be wrong for a layer from a registry.
+	// Bytes is the compressed size, and Unpacked is the size on the disk. Both may be wrong for a layer from a
+	// registry.
 	Bytes, Unpacked int64
 	// TarBytes is the uncompressed size of a stored layer that is compressed with zstd. It is 0 for all other layers.
 	TarBytes int64
 }
 
-// Order asks for an image that the Catalog lacks.
+// Order is a request to download an image that the Catalog lacks.
 type Order struct {
 	cache.Query
 	Waiter
-	// Caller identifies the credentials with which the image is read. Only Orders of one owner and Caller share a
-	// download, so nobody waits for, or fails by, the credentials of somebody else.
+	// Caller identifies the credentials with which the image is read. Orders share a download only if they have the
+	// same owner and Caller, so one caller's credentials can't delay or fail another caller's download.
 	Caller string
-	// Task is the task that needs the image, or empty. LastResort is as in disk.Request.
+	// Task is the task that needs the image, or empty. LastResort is passed on as disk.Request.LastResort.
 	Task       task.ID
 	LastResort bool
 }
@@ -99,7 +100,7 @@ type callKey struct {
 	unpacked            bool
 }
 
-// limits holds what all kinds of downloads wait for.
+// limits holds the concurrency limit, the disk reservations and the locks that all kinds of downloads share.
 type limits struct {
 	turns *turns
 	space space
@@ -157,8 +158,8 @@ func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, aga
 }
 
 // share runs get, unless it already runs for an equal Order. get returns the image and the number of downloaded bytes.
-func (f *Fetcher) share(ctx context.Context, o Order, get func(context.Context, *Job) (runtime.StoredImage, int64, error)) (
-	runtime.StoredImage, error) {
+func (f *Fetcher) share(ctx context.Context, o Order,
+	get func(context.Context, *Job) (runtime.StoredImage, int64, error)) (runtime.StoredImage, error) {
 	key := callKey{name: o.Name, owner: o.Owner, caller: o.Caller, unpacked: o.Unpacked}
 	return f.calls.Do(ctx, key, o.Waiter, func(ctx context.Context, job *Job) (runtime.StoredImage, error) {
 		if image, err := f.cfg.Catalog.Find(ctx, o.Query); !errors.Is(err, runtime.ErrNoImage) {

@@ -38,7 +38,8 @@ func newLoader(cfg Config, shared limits) *loader {
 	return l
 }
 
-// errOvertaken ends an archive whose layers are all verified, because another owner has loaded the image meanwhile.
+// errOvertaken stops the writing of an archive after all its layers have been verified. It means that a download for
+// another owner has loaded the same image in the meantime.
 var errOvertaken = errors.New("the engine already has the image")
 
 // refusedError means that Docker has refused an image archive, perhaps before reading all of it.
@@ -186,7 +187,8 @@ func (l *loader) send(download context.Context, a *archive) error {
 	go func() {
 		err := a.write(writing, to)
 		if writing.Err() != nil || errors.Is(err, io.ErrClosedPipe) {
-			err = nil // The engine has stopped reading, or the download was cancelled. The engine's error counts.
+			// The engine has stopped reading, or the download was cancelled. send returns the engine's error instead.
+			err = nil
 		}
 		written <- err
 		_ = to.Close() // Closing a pipe never fails.

@@ -8,9 +8,9 @@ import (
 	"ecs/internal/wait"
 )
 
-// locks keeps two downloads from fetching the same layer at once. That only saves work, so a download does not wait for
-// another one whose source is down. Its own source may work, and if not, its own tasks have to learn that. The zero
-// value is ready to use, and is safe for concurrent use.
+// locks keeps two downloads from fetching the same layer at once. The locks only avoid duplicate work, so a download
+// takes over a lock if the holder's source is down. The new holder's source may work, and if it does not, the tasks
+// that wait for it must see that failure. The zero value is ready to use, and is safe for concurrent use.
 type locks struct {
 	mu      sync.Mutex
 	holders map[string]*holder
@@ -44,7 +44,8 @@ func (l *locks) take(ctx context.Context, name string, job *Job) (release func()
 func (l *locks) tryTake(name string, own *holder) (other *holder) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if other = l.holders[name]; other != nil && other.job.monitor.Check(time.Time{}) == nil {
+	other = l.holders[name]
+	if other != nil && other.job.monitor.Check(time.Time{}) == nil {
 		return other
 	}
 	if l.holders == nil {

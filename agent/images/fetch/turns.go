@@ -20,7 +20,7 @@ type turns struct {
 	running, waiting []*turn
 }
 
-// turn is a download's place in turns.
+// turn represents one download that is running or waiting to run.
 type turn struct {
 	owner string
 	job   *Job

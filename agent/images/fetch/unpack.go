@@ -24,8 +24,8 @@ const (
 	// The layers of an image are unpacked in parallel, normally one per CPU core. These constants are the lower and the
 	// upper bound for the number of parallel workers. Unpacking one layer needs up to 25 MiB of memory.
 	leastLayersAtOnce, mostLayersAtOnce = 3, 8
-	// smallLayer is the compressed size in bytes up to which a layer mostly waits for the network. If all missing layers
-	// are that small, mostLayersAtOnce are downloaded at once.
+	// smallLayer is the compressed size in bytes up to which a layer's download time is mostly network latency. If all
+	// missing layers are that small, mostLayersAtOnce of them are downloaded at once.
 	smallLayer = 1 << 20
 	// maxBorrowed limits the total length, in bytes, of the paths of the layers that an image borrows from Docker
 	// instead of downloading them. The paths go into mount options, which must fit into one memory page.
@@ -49,13 +49,13 @@ type claim struct {
 	name    string
 	release func()
 	done    atomic.Bool
-	// precise is as in Layer.source.
+	// precise means that the digest of the compressed layer is checked too. See Layer.source.
 	precise bool
 }
 
 // fetch downloads the missing layers of an image, and adds the image to the store. It returns the image and the number
-// of downloaded bytes. base holds those of the image's lowest layers that Docker has unpacked already. precise is as in
-// Layer.source.
+// of downloaded bytes. base holds those of the image's lowest layers that Docker has unpacked already. If precise is
+// set, the digests of the compressed layers are checked too (see Layer.source).
 func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin, precise bool) (
 	_ runtime.StoredImage, fetched int64, _ error) {
 	began := time.Now()
@@ -72,7 +72,8 @@ func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base 
 	defer draft.Close()
 
 	// Every download locks its layers in the same sorted order, so that two downloads cannot deadlock.
-	layers := slices.SortedFunc(slices.Values(r.Layers), func(a, b Layer) int { return cmp.Compare(a.Content, b.Content) })
+	byContent := func(a, b Layer) int { return cmp.Compare(a.Content, b.Content) }
+	layers := slices.SortedFunc(slices.Values(r.Layers), byContent)
 	var lacking, own []*claim
 	for _, l := range slices.CompactFunc(layers, func(a, b Layer) bool { return a.Content == b.Content }) {
 		if !draft.Take(l.Wanted) {

@@ -86,40 +86,53 @@ func TestPullErrors(t *testing.T) {
 		{"manifest for localhost:5000/x@sha256:00 not found: manifest unknown: manifest unknown", task.ImageNotFound},
 		{"manifest unknown", task.ImageNotFound},
 		{"name unknown: repository name not known to registry", task.ImageNotFound},
-		{"pull access denied for x, repository does not exist or may require 'docker login': denied: requested access to the resource is denied", task.ImageDenied},
+		{"pull access denied for x, repository does not exist or may require 'docker login': denied: requested " +
+			"access to the resource is denied", task.ImageDenied},
 		{"Get \"https://r/v2/\": unauthorized: incorrect username or password", task.ImageDenied},
 		{"Head \"https://r/v2/x/manifests/1\": no basic auth credentials", task.ImageDenied},
 		{"toomanyrequests: You have reached your pull rate limit.", task.ImageUnavailable},
 		{"Get \"https://r/v2/\": dial tcp: lookup r on 10.0.0.1:53: no such host", task.ImageUnavailable},
 		{"Get \"http://127.0.0.1:1/v2/\": dial tcp 127.0.0.1:1: connect: connection refused", task.ImageUnavailable},
-		{"Get \"https://r/v2/\": net/http: request canceled while waiting for connection (Client.Timeout exceeded while awaiting headers)", task.ImageUnavailable},
+		{"Get \"https://r/v2/\": net/http: request canceled while waiting for connection (Client.Timeout " +
+			"exceeded while awaiting headers)", task.ImageUnavailable},
 		{"Get \"https://r/v2/\": x509: certificate signed by unknown authority", task.ImageUnavailable},
 		{"received unexpected HTTP status: 503 Service Unavailable", task.ImageUnavailable},
 		{"unexpected EOF", task.ImageUnavailable},
 		{"no matching manifest for linux/amd64 in the manifest list entries", task.ImageInvalid},
 		{"image operating system \"windows\" cannot be used on this platform", task.ImageInvalid},
 		{"filesystem layer verification failed for digest sha256:00", task.ImageInvalid},
-		{"failed to register layer: Error processing tar file(exit status 1): archive/tar: invalid tar header", task.ImageInvalid},
+		{"failed to register layer: Error processing tar file(exit status 1): archive/tar: invalid tar header",
+			task.ImageInvalid},
 		{"failed to register layer: Error processing tar file(exit status 1): write /x: no space left on device", ""},
 		{"something nobody has seen yet", ""},
-		{"error parsing HTTP 502 response body: invalid character '<' looking for beginning of value", task.ImageUnavailable},
+		{"error parsing HTTP 502 response body: invalid character '<' looking for beginning of value",
+			task.ImageUnavailable},
 		{"error pulling image configuration: download failed after attempts=1: unknown blob", task.ImageInvalid},
 		// With the containerd image store.
 		{"failed to resolve reference \"r/x@sha256:00\": r/x@sha256:00: not found", task.ImageNotFound},
 		{"pull access denied for r/x, repository does not exist or may require 'docker login'", task.ImageDenied},
 		{"error from registry: incorrect username or password", task.ImageDenied},
 		{"unexpected status from HEAD request to https://r/v2/x/manifests/sha256:00: 403 Forbidden", task.ImageDenied},
-		{"unexpected status from HEAD request to https://r/v2/x/manifests/sha256:00: 429 Too Many Requests", task.ImageUnavailable},
-		{"unexpected status from HEAD request to https://r/v2/x/manifests/sha256:00: 502 Bad Gateway", task.ImageUnavailable},
-		{"error from registry: You have reached your unauthenticated pull rate limit. https://www.docker.com/increase-rate-limit", task.ImageUnavailable},
+		{"unexpected status from HEAD request to https://r/v2/x/manifests/sha256:00: 429 Too Many Requests",
+			task.ImageUnavailable},
+		{"unexpected status from HEAD request to https://r/v2/x/manifests/sha256:00: 502 Bad Gateway",
+			task.ImageUnavailable},
+		{"error from registry: You have reached your unauthenticated pull rate limit. " +
+			"https://www.docker.com/increase-rate-limit", task.ImageUnavailable},
 		{"toomanyrequests: slow down", task.ImageUnavailable},
 		{"error from registry: something broke", task.ImageUnavailable},
-		{"no matching manifest for linux/amd64 in the manifest list entries: no match for platform in manifest: not found", task.ImageInvalid},
-		{"failed commit on ref \"layer-sha256:00\": commit failed: unexpected commit digest sha256:01, expected sha256:00: failed precondition", task.ImageInvalid},
-		{"failed commit on ref \"layer-sha256:00\": commit failed: unexpected commit size 1, expected 2: failed precondition", task.ImageInvalid},
-		{"failed to copy: httpReadSeeker: failed open: could not fetch content descriptor sha256:00 (application/vnd.oci.image.layer.v1.tar+gzip) from remote: not found", task.ImageInvalid},
-		{"failed to extract layer (application/vnd.oci.image.layer.v1.tar+gzip sha256:00) to overlayfs as \"extract-1\": archive/tar: invalid tar header", task.ImageInvalid},
-		{"failed to extract layer (application/vnd.oci.image.layer.v1.tar+gzip sha256:00) to overlayfs as \"extract-1\": write /x: no space left on device", ""},
+		{"no matching manifest for linux/amd64 in the manifest list entries: no match for platform in " +
+			"manifest: not found", task.ImageInvalid},
+		{"failed commit on ref \"layer-sha256:00\": commit failed: unexpected commit digest sha256:01, " +
+			"expected sha256:00: failed precondition", task.ImageInvalid},
+		{"failed commit on ref \"layer-sha256:00\": commit failed: unexpected commit size 1, expected 2: " +
+			"failed precondition", task.ImageInvalid},
+		{"failed to copy: httpReadSeeker: failed open: could not fetch content descriptor sha256:00 " +
+			"(application/vnd.oci.image.layer.v1.tar+gzip) from remote: not found", task.ImageInvalid},
+		{"failed to extract layer (application/vnd.oci.image.layer.v1.tar+gzip sha256:00) to overlayfs as " +
+			"\"extract-1\": archive/tar: invalid tar header", task.ImageInvalid},
+		{"failed to extract layer (application/vnd.oci.image.layer.v1.tar+gzip sha256:00) to overlayfs as " +
+			"\"extract-1\": write /x: no space left on device", ""},
 		{"wrong diff id calculated on extraction \"sha256:00\"", task.ImageInvalid},
 	} {
 		f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), errStream{tt.text}))
@@ -131,12 +144,14 @@ func TestPullErrors(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", tt.text, got, tt.want)
 		}
 	}
-	if _, ok := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), errors.New("Cannot connect to the Docker daemon"))); ok {
+	noEngine := pullError(named(t, "r/x:1"), errors.New("Cannot connect to the Docker daemon"))
+	if _, ok := errors.AsType[*runtime.Failure](noEngine); ok {
 		t.Error("no engine: got a failure of the task, want the engine's fault")
 	}
 	// The repository's name must not affect the result.
 	text := "unexpected status from HEAD request to https://r/v2/denied/manifests/sha256:00: 500 Internal Server Error"
-	if f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r.test/denied:1"), errStream{text})); f == nil || f.Outcome != task.ImageUnavailable {
+	f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r.test/denied:1"), errStream{text}))
+	if f == nil || f.Outcome != task.ImageUnavailable {
 		t.Errorf("%s: got %v, want image_unavailable", text, f)
 	}
 	// If the status code is sufficient, no text is needed.
@@ -144,7 +159,8 @@ func TestPullErrors(t *testing.T) {
 		errdefs.ErrUnauthenticated: task.ImageDenied, errdefs.ErrPermissionDenied: task.ImageDenied,
 		errdefs.ErrNotFound: task.ImageNotFound, errdefs.ErrResourceExhausted: task.ImageUnavailable, errdefs.ErrUnavailable: task.ImageUnavailable,
 	} {
-		if f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), refusal(kind, "no"))); f == nil || f.Outcome != want {
+		f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), refusal(kind, "no")))
+		if f == nil || f.Outcome != want {
 			t.Errorf("%v: got %v, want %s", kind, f, want)
 		}
 	}

@@ -84,7 +84,8 @@ func encodeAuth(name reference.Named, auth *task.RegistryAuth) (string, error) {
 	if auth == nil {
 		return "", nil
 	}
-	login := registry.AuthConfig{Username: auth.Username, Password: auth.Password, ServerAddress: reference.Domain(name)}
+	login := registry.AuthConfig{Username: auth.Username, Password: auth.Password,
+		ServerAddress: reference.Domain(name)}
 	if auth.Username == api.RegistryTokenUser {
 		login = registry.AuthConfig{IdentityToken: auth.Password, ServerAddress: login.ServerAddress}
 	}
@@ -159,7 +160,8 @@ func eachMessage(stream io.Reader, take func(pullMessage)) error {
 	}
 }
 
-// notTrusted is the only reason for an unavailable registry that waiting does not end.
+// notTrusted is the reason for a registry whose certificate or lack of TLS the engine rejects. Unlike the other reasons
+// for an unavailable registry, it does not go away by waiting.
 const notTrusted = "the engine of this node does not trust the registry or its token service; see " + certsDir +
 	" and the engine's insecure-registries"
 
