@@ -125,9 +125,11 @@ func New(cfg Config) (*Server, error) {
 	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log, batch.Keeping{Store: s.objects, Problem: s.monitor.Problem,
 		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
 	failures := place.NewFailures()
-	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, Batches: s.batches, LeaderAddr: s.directory.Leader, Election: s.replica,
-		Failures: failures,
-		Peer:     cfg.Peer, OpenSecrets: s.openSecrets, Seal: cfg.Seal, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
+	s.sessions = dispatch.New(dispatch.Config{
+		Log: s.replica, Snapshot: s.store.Snapshot, Batches: s.batches, LeaderAddr: s.directory.Leader,
+		Election: s.replica, Failures: failures, Peer: cfg.Peer, OpenSecrets: s.openSecrets, Seal: cfg.Seal,
+		Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics,
+	})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, failures, cfg.Log, cfg.Metrics)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)

@@ -93,7 +93,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	disks := disk.New(disk.Config{DataDir: o.DataDir, Log: log})
 	download := node.Dialer(o.node, pki.RoleControl, rpc.DownloadDialOptions()...)
 	pulled := images.New(images.Config{
-		Store: engine, Direct: engine, DropPartial: engine.DropPartial, Repository: docker.StoredRepository(id.Cluster, id.ID),
+		Store: engine, Direct: engine, DropPartial: engine.DropPartial,
+		Repository:      docker.StoredRepository(id.Cluster, id.ID),
 		Blobs:           &blobs.Client{Controls: controlAddrs, Dial: download},
 		DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, DenyLocal: o.localImages.Value == "deny",
 		Dir: o.DataDir, Disk: disks, CacheBytes: int64(o.imageCache), Log: log, Metrics: measured,

@@ -75,7 +75,8 @@ func (a accounts) find(spec string, further []string) (identity, error) {
 		return who, err
 	}
 	if !slices.Contains(who.groups, who.gid) {
-		// Otherwise a setgid program would take the user out of the group, and past a file mode that denies it access.
+		// Otherwise the user could leave the group by running a setgid program, and so bypass a file mode that denies
+		// access to the group.
 		who.groups = append(who.groups, who.gid)
 	}
 	return who, who.check(a.reserved)

@@ -121,9 +121,10 @@ type leadership struct {
 func (s *Server) Lead(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &leadership{cfg: &s.cfg, term: term, ctx: ctx, checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
+	t := &leadership{cfg: &s.cfg, term: term, ctx: ctx}
+	t.checks = newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
 		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
-	})}
+	})
 	t.images = inventory.New()
 	t.mu.leases = make(map[task.NodeID]*lease)
 	t.mu.sessions = make(map[task.NodeID]*session)

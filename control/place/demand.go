@@ -111,7 +111,8 @@ type wanted struct {
 func waiting(sn *state.Snapshot, usual task.Capacity, now time.Time) []wanted {
 	counts, ceilings := make(map[task.Capacity]int), make(headroom)
 	common, agent := make(common), newAgent(sn, usual)
-	// Every control node reports the demand, so the outages must be found in the snapshot.
+	// Every control node reports the demand, but only the leader records failed starts. The outages are therefore
+	// rebuilt from the snapshot.
 	outages := failedstart.View{Memory: NewFailures(), Snapshot: sn, Now: now}
 	outages.Memory.Restore(firstPending(sn), now)
 	for t := range firstPending(sn) {

@@ -11,9 +11,9 @@ import (
 	"ecs/internal/task"
 )
 
-// Explain returns why a pending task has no node yet, as a sentence for people, and its
-// position among the waiting tasks of its owner; 1 is the next. For other tasks it returns ""
-// and 0, except that it also explains an outage while the task probes a node. It reads all nodes.
+// Explain returns why a pending task has no node yet, as a sentence for people, and its position among the waiting
+// tasks of its owner; 1 is the next. It also explains the outage for an assigned task that tests whether the source of
+// its image works again. For other tasks it returns "" and 0. It reads all nodes.
 func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position int) {
 	t := sn.Task(id)
 	if t != nil && t.State == task.Assigned && failedstart.SourceFailedLast(t) {

@@ -40,7 +40,8 @@ func nodeID(i int) task.NodeID { return task.NodeID(fmt.Sprintf("n%04d", i)) }
 
 // newFleet returns a fleet with the given number of nodes. Each node has room for two tasks.
 func newFleet(t testing.TB, nodes int) *fleet {
-	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), memory: place.NewFailures(), reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
+	f := &fleet{world: newWorld(t), now: time.Unix(2e9, 0), memory: place.NewFailures(),
+		reports: map[time.Time][]state.Command{}, runs: 3 * time.Second, aside: map[task.NodeID]bool{}}
 	f.commit(state.UseLogVersion{LogVersion: version.Log})
 	for i := range nodes {
 		f.node(nodeID(i), fmt.Sprint(i%3))
@@ -76,7 +77,8 @@ func (f *fleet) run(d time.Duration) {
 			f.commit(state.Place{Decisions: []state.Decision{d}})
 			id := task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
 			if outcome, after := f.fails(d.Node, f.task(d.Task)); outcome != "" {
-				f.later(after, state.Finish{AttemptID: id, Result: task.Result{Outcome: outcome, Reason: "it fails", Blame: cmp.Or(f.blame, task.BlameNode)}})
+				result := task.Result{Outcome: outcome, Reason: "it fails", Blame: cmp.Or(f.blame, task.BlameNode)}
+				f.later(after, state.Finish{AttemptID: id, Result: result})
 			} else {
 				f.later(500*time.Millisecond, state.Progress{AttemptID: id, StartedAt: f.now})
 				f.later(f.runs, state.Finish{AttemptID: id, StartedAt: f.now, Result: task.Result{Outcome: task.Exited, HasExit: true}})
@@ -263,7 +265,8 @@ func TestATaskReturnsToANodeThatHasRecoveredWhileTheOthersAreFull(t *testing.T) 
 	f.run(time.Second)
 	f.node("new", "0")
 	id := f.add("ann", "app", 1)
-	if f.run(time.Second); place.Demand(f.store.Snapshot(), f.now) != 1 {
+	f.run(time.Second)
+	if place.Demand(f.store.Snapshot(), f.now) != 1 {
 		t.Error("the room of the node that has failed keeps the cluster from growing")
 	}
 	if f.run(15 * time.Second); f.task(id).State != task.Running {

@@ -14,12 +14,14 @@ import (
 const (
 	// maxInOutage limits how many tasks of one owner are looked at during an outage. The others wait behind them.
 	maxInOutage = 10_000
-	// reviewPause is the time between two reviews, for each task that the first has read.
+	// reviewPause limits the rate of ReviewOutages. The next review waits this long for each task that the previous
+	// review has read.
 	reviewPause = 50 * time.Microsecond
 )
 
-// ReviewOutages returns the commands that end up to most tasks which have waited too long for the source of their
-// image. It also reports whether any source fails. If one does, the caller must call it again within a second.
+// ReviewOutages returns the commands that end the tasks which have waited too long for the source of their image. The
+// parameter most limits the number of those tasks. ReviewOutages also reports whether any source fails. If one does,
+// the caller must call it again within a second.
 func ReviewOutages(p *Planner, most int) (ends []state.Expire, failing bool) {
 	if p.now.Sub(p.reviewedAt).Abs() < time.Duration(p.reviewed)*reviewPause {
 		return nil, true
@@ -45,7 +47,8 @@ func ReviewOutages(p *Planner, most int) (ends []state.Expire, failing bool) {
 	return ends, len(owners) > 0
 }
 
-// overdueInOutage reports whether a task has waited too long for its source, and returns state.Expire.Outage for it.
+// overdueInOutage reports whether a task has waited too long for its source. reason is the value for
+// state.Expire.Outage.
 func overdueInOutage(p *Planner, t *task.Task) (reason string, overdue bool) {
 	wait, waits := p.router().failures.WaitOf(t)
 	_, decided := p.unsettled[t.ID]
@@ -55,11 +58,12 @@ func overdueInOutage(p *Planner, t *task.Task) (reason string, overdue bool) {
 	case wait.Shared:
 		return wait.Reason + " (ECS has kept trying for as long as the task may wait)", true
 	}
-	// The reaper would miss the queue timeout of a task that probes, because it counts from the last attempt.
+	// Scheduler.Reap counts the queue timeout from the last attempt, so it would never end a task that keeps probing.
 	return "", failedstart.SourceFailedLast(t) && !t.Moving()
 }
 
-// hasNoChance reports whether a task that waits for an outage is certain to find no node, without a search.
+// hasNoChance reports whether a task that waits for an outage is certain to find no node, so that the search can be
+// skipped.
 func (q *queue) hasNoChance(wait failedstart.Wait) bool {
 	probed, searched := q.outages[wait.Group]
 	return wait.BacksOff && wait.Shared || searched && (probed || !wait.ProbeDue)
@@ -85,7 +89,8 @@ func (q *queue) leaveInOutage(p *Planner, t *task.Task, wait failedstart.Wait) {
 	q.skipForOutage(p, t)
 }
 
-// skipForOutage goes on to the next task even if that has the same need, because it may have another image.
+// skipForOutage advances the queue past a task. The next task is tried even if it has the same task.Need, because it
+// may have another image. After maxInOutage skips, the remaining tasks with that Need are skipped too.
 func (q *queue) skipForOutage(p *Planner, t *task.Task) {
 	p.capacityMatters = true
 	p.detoured = true

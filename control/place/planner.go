@@ -39,7 +39,7 @@ type Planner struct {
 	detoured  bool              // see Detoured
 	failures  *failedstart.View // nil until router needs it
 	downloads *downloads
-	// The last review of outages was at reviewedAt, and has read so many tasks.
+	// reviewedAt is when ReviewOutages last read the queues, and reviewed is the number of tasks that it read.
 	reviewedAt time.Time
 	reviewed   int
 }
@@ -61,7 +61,10 @@ const maxTrees = 256
 
 // NewPlanner returns a Planner without decisions.
 func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
-	p := &Planner{sn: sn, hints: h, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
+	p := &Planner{
+		sn: sn, hints: h,
+		unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held),
+	}
 	p.passes.of = make(map[task.ID]*passed)
 	p.c = newCluster(sn, h, &p.steps)
 	p.findDownloads()

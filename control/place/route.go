@@ -17,7 +17,7 @@ func NewFailures() *failedstart.Memory {
 	return failedstart.NewMemory(func(n *task.Node, t *task.Task) bool { return permanentObstacle(n, t) == "" })
 }
 
-// viewOf returns what the hints know about failed starts at a time.
+// viewOf returns a view of the failed starts in h.Failures at the time now.
 func viewOf(sn *state.Snapshot, h Hints, now time.Time) *failedstart.View {
 	v := &failedstart.View{Memory: h.Failures, Snapshot: sn, Now: now, Images: h.Images}
 	if v.Memory == nil {
@@ -53,10 +53,11 @@ type router struct {
 	downloads *downloads
 }
 
-// filter returns the nodes that the failed starts of a task, and of similar tasks, leave to it.
+// filter returns the nodes that a task may use, given its own failed starts and those of similar tasks.
 func (r router) filter(t *task.Task) nodeFilter { return nodeFilter(r.failures.Filter(t)) }
 
-// trial returns a node that is set aside for a new task and should try it all the same, or nil.
+// trial returns a node that is set aside for tasks like t and is due to try one again, or nil. Only a task without
+// attempts is used for a trial.
 func (r router) trial(t *task.Task) *host {
 	if len(t.Attempts) > 0 {
 		return nil
@@ -67,7 +68,7 @@ func (r router) trial(t *task.Task) *host {
 		return s.Includes(t) && ahead > 0 && ahead < 10*time.Minute
 	}
 	for _, s := range r.aside {
-		// A decision that the snapshot lacks may be a trial already.
+		// A placement on this node that is not yet in the snapshot may already be a trial.
 		due := s.node.SetAsideFor(t) && !slices.ContainsFunc(s.node.SetAside, early) && s.decided == (task.Capacity{})
 		if due && s.takes(t) {
 			return s

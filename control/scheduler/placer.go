@@ -98,7 +98,8 @@ func (p *placer) pending(most int) placements {
 	if u != nil {
 		l.nextRelease, l.lost = u.next, u.lost
 	}
-	// This follows Place, so that the last items of a batch still probe the source while the others end.
+	// ReviewOutages must run after Place, so that the last items of a batch still probe the source while the other
+	// items are ended.
 	ends, inOutage := place.ReviewOutages(p.mu.planner, most)
 	l.ends = ends
 	if inOutage || p.mu.planner.Detoured() {

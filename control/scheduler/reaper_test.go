@@ -63,7 +63,8 @@ func TestABackoffEndsAfterTheLeadersClockWasSetBack(t *testing.T) {
 		defer reaper.Wait()
 		defer stop()
 		reaper.Go(func() {
-			_ = (&Scheduler{state: r, failures: place.NewFailures()}).Reap(ctx, DefaultMaxFinished, func() bool { return false })
+			s := &Scheduler{state: r, failures: place.NewFailures()}
+			_ = s.Reap(ctx, DefaultMaxFinished, func() bool { return false })
 		})
 		synctest.Wait()
 		r.backOff(time.Now().Add(3*time.Hour), pause)

@@ -149,7 +149,7 @@ const explainTimeout = time.Second
 
 // WhyPending returns why a task waits for a node, and its position in the queue. It returns nothing if the leader does not answer.
 func (v *View) WhyPending(ctx context.Context, t *task.Task) (because string, position int) {
-	// A task that waits for an outage is on a node during each probe.
+	// A task that waits for an outage is assigned to a node whenever it tests whether its image's source works again.
 	if t.State != task.Pending && !failedstart.SourceFailedLast(t) {
 		return "", 0
 	}

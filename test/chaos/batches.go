@@ -112,7 +112,7 @@ func (c *cluster) runBatch(ctx context.Context, r api.BatchRequest, items []api.
 	return id, err
 }
 
-// throughAny repeats a call through one control node after the other, until it is done without an error or ctx ends.
+// throughAny repeats a call on the control nodes in turn, until the call reports done without an error, or ctx ends.
 func (c *cluster) throughAny(
 	ctx context.Context, what string, call func(context.Context, *api.Client) (done bool, err error),
 ) error {

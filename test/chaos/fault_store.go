@@ -44,7 +44,7 @@ func disturb(state s3.State) maker {
 		}
 		startBatch := func() {}
 		if work := n.c.pulls; work != nil {
-			if img, err := work.pushToStore(ctx); err == nil { // The floor notices if every push fails.
+			if img, err := work.pushToStore(ctx); err == nil { // check.Floor.Pulls fails a run with too few batches.
 				startBatch = func() { work.start(img) }
 			}
 		}

@@ -63,7 +63,10 @@ func (w *pullWork) nextName() string { return fmt.Sprint("new-", w.images.Add(1)
 // pushToRegistry puts a new image into the registry.
 func (w *pullWork) pushToRegistry() (newImage, error) {
 	name := w.nextName()
-	content := registry.Image{Layers: [][]byte{w.busybox, layers.Tar(nameFile, []byte(name))}, Platform: layers.Platform}
+	content := registry.Image{
+		Layers:   [][]byte{w.busybox, layers.Tar(nameFile, []byte(name))},
+		Platform: layers.Platform,
+	}
 	_, err := w.hub.Push(name, "1", content)
 	return newImage{ref: registryAddr + "/" + name + ":1", name: name}, err
 }

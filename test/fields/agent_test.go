@@ -118,9 +118,11 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets, Seal: plainBox{},
 			Batches:  batch.New(nil, nil, nil, nil, batch.Keeping{}),
 			Failures: place.NewFailures(),
-			Peer:     func(context.Context) (pki.Identity, error) { return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil },
-			Now:      func() time.Duration { return time.Hour },
-			Logger:   slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
+			Peer: func(context.Context) (pki.Identity, error) {
+				return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil
+			},
+			Now:    func() time.Duration { return time.Hour },
+			Logger: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 		agent := &fakeAgent{ctx: t.Context(), hello: &ecsv1.Hello{Node: wire.FromNode(node), Rules: version.Log}}
 		go func() { _ = server.Lead(t.Context(), 1) }()
 		synctest.Wait()

@@ -183,8 +183,10 @@ func TestPureCoreReadsNoClock(t *testing.T) {
 	all := list(t)
 	forbiddenImport := []string{"net", "os", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "sync/atomic"}
 	forbiddenCall := map[string][]string{"time": {"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}}
-	for _, path := range []string{"ecs/internal/task", "ecs/internal/access", "ecs/internal/task/wire", "ecs/control/state", "ecs/control/state/tree", "ecs/control/place",
-		"ecs/control/place/failedstart"} {
+	for _, path := range []string{
+		"ecs/internal/task", "ecs/internal/access", "ecs/internal/task/wire", "ecs/control/state",
+		"ecs/control/state/tree", "ecs/control/place", "ecs/control/place/failedstart",
+	} {
 		for _, name := range all[path].GoFiles {
 			file := filepath.Join(all[path].Dir, name)
 			tree, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)

@@ -68,7 +68,8 @@ type Options struct {
 	HasAuthority func(node string) bool
 	// ScheduleClock returns the time by which a control node finds schedules due. Nil: the time of the bubble.
 	ScheduleClock func(node string) time.Time
-	// Images returns the real image code for an agent, at each start. Nil: the agent has the fake of Agent.Images.
+	// Images creates an agent's real image provider at each start. If it is nil, the agent uses the fake that
+	// Agent.Images returns.
 	Images func(host *memnet.Host, log *slog.Logger) *images.Images
 	// Gossip may change the configuration of a node's gossip at each start. Its Name is the node's host.
 	Gossip func(*gossip.Config)

@@ -140,7 +140,8 @@ func TestAnOutageThatDoesNotEndFailsEachKindOfTaskAtItsLimit(t *testing.T) {
 		took := time.Since(began)
 		inTime := took >= task.DefaultPull && took < task.DefaultPull+15*time.Second
 		if got.Outcome != api.OutcomeImageUnavailable || !strings.Contains(got.Reason, "502") || !inTime {
-			c.T.Errorf("a task got %s (%s) after %v, want the reason at its pull timeout", got.Outcome, got.Reason, took)
+			c.T.Errorf("a task got %s (%s) after %v, want the reason at its pull timeout",
+				got.Outcome, got.Reason, took)
 		}
 
 		req.Timeouts.Total = api.Duration(time.Minute)

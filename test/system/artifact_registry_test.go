@@ -90,8 +90,9 @@ func TestAnAgentReadsRepositoriesWithItsOwnIdentity(t *testing.T) {
 	defer box.Close(t.Context())
 
 	hub.SetPasswords(t, map[string]string{"alice": "hers"})
-	if reason := run("without the role", "task:2", nil, api.OutcomeImageDenied, 1); !strings.Contains(reason, "--member serviceAccount:"+account) {
-		t.Errorf("the reason has no remedy: %s", reason)
+	denial := run("without the role", "task:2", nil, api.OutcomeImageDenied, 1)
+	if !strings.Contains(denial, "--member serviceAccount:"+account) {
+		t.Errorf("the reason has no remedy: %s", denial)
 	}
 
 	// The directory has the logs, the journal and the replicated state.

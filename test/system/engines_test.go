@@ -30,7 +30,8 @@ func TestEachAgentHasItsOwnEngineAndDisk(t *testing.T) {
 		return got.Outcome == api.OutcomeExited
 	}
 	ours := "reference=" + task.StoredImagePrefix + "agents/*/*"
-	if !runsOn("a1") || first.Docker(t, "images", "-q", "--filter", ours) == "" || second.Docker(t, "images", "-q", "--filter", ours) != "" {
+	if !runsOn("a1") || first.Docker(t, "images", "-q", "--filter", ours) == "" ||
+		second.Docker(t, "images", "-q", "--filter", ours) != "" {
 		t.Fatal("want the image only in the engine of the agent that has run it")
 	}
 

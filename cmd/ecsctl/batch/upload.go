@@ -27,7 +27,8 @@ func whileStoreFails(ctx context.Context, say func(string, ...any), upload func(
 	began := time.Now()
 	for said := false; ; said = true {
 		err := upload()
-		if !errors.Is(err, &api.Problem{Code: api.CodeNotReady}) || ctx.Err() != nil || time.Since(began) > filesWithin {
+		storeFails := errors.Is(err, &api.Problem{Code: api.CodeNotReady})
+		if !storeFails || ctx.Err() != nil || time.Since(began) > filesWithin {
 			return err
 		}
 		if !said {

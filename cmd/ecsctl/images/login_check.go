@@ -34,8 +34,8 @@ func checkLogin(ctx context.Context, name string, auth api.RegistryAuth) string 
 		return name + " refuses these credentials, so tasks that use them will end as image_denied: " +
 			"check the user name and the password, and log in again"
 	}
-	return fmt.Sprintf("the credentials could not be checked at %s from this machine (%s); --no-check leaves this step out",
-		name, cli.Cell(failure.Err.Error()))
+	return fmt.Sprintf("the credentials could not be checked at %s from this machine (%s); "+
+		"--no-check leaves this step out", name, cli.Cell(failure.Err.Error()))
 }
 
 // loginTarget describes a login at the registry with the given name. Only a registry on this machine may lack TLS.

@@ -59,8 +59,9 @@ func (r reader) fromEngine(ctx context.Context, program docker.Program, image do
 	return r.choose(e.variants, "")
 }
 
-// engineImage reads layers of an image from the caller's Docker once they are needed. The containerd store gives
-// access to each layer, and a classic store on this machine can push the top ones. Any other engine saves them all.
+// engineImage reads layers of an image from the caller's Docker once they are needed. The containerd image store serves
+// single layers. An engine on this machine with the classic store can push the top layers to a loopback registry. With
+// any other engine, docker save exports the whole image.
 type engineImage struct {
 	reader
 	program docker.Program

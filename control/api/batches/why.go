@@ -42,8 +42,8 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 	}
 }
 
-// onlyProbes reports whether no item of a batch runs, and the source of its image has failed. The items that are on
-// nodes then only test whether the source works again, which is no progress.
+// onlyProbes reports whether no item of a batch is running and the source of the batch's image has failed. Items that
+// are assigned to nodes then only test whether the source works again, so the batch makes no progress.
 func onlyProbes(sn *state.Snapshot, b *state.Batch) bool {
 	sourceFailed := false
 	for t := range sn.OpenItems(b) {

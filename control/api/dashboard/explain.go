@@ -54,8 +54,8 @@ type taskRow struct {
 	api.Task
 	Operates bool   // the visitor may see nodes and other keys
 	Input    string // replaces the command on the page of the task's batch
-	// failedHere is set in the list of one node if the task has failed to start there, and its state is from another
-	// node.
+	// failedHere is set only in the task list of one node. It is the attempt that failed to start on that node, if the
+	// task's state describes another node.
 	failedHere *api.Attempt
 }
 

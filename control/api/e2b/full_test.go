@@ -76,12 +76,13 @@ func TestASandboxWaitsForANewMachineAndIsThenRefused(t *testing.T) {
 func TestACreateWaitsForAnOutageAndDoesNotCallTheClusterFull(t *testing.T) {
 	w := fullWorld(t, true, func(*apitest.Config) {})
 	w.OnExplain = func(context.Context) (string, int, error) {
-		// The sandbox gets its verdict only if the request still waits after it has learnt of the outage.
+		// The response reports this cancellation only if the request keeps waiting after it has learnt of the outage.
 		box := w.Snapshot().ByKey("ben", "once")
 		w.Apply(state.Stop{Task: box.ID, Outcome: task.Cancelled, Reason: "its owner has given up"})
 		return "it cannot start now (the registry is down)", 1, nil
 	}
-	w.Want(400, "could not be started", "POST", "/v2/sandboxes", "{}", append(apitest.E2BKey("ben"), api.HeaderIdempotencyKey, "once")...)
+	w.Want(400, "could not be started", "POST", "/v2/sandboxes", "{}",
+		append(apitest.E2BKey("ben"), api.HeaderIdempotencyKey, "once")...)
 }
 
 // hanging ends each submitted task as an agent does whose engine has timed out.

@@ -75,7 +75,8 @@ func (r *Reporter) CanGrow() bool { return r.canGrow.Load() }
 func (r *Reporter) Info() api.Cluster {
 	leader, _ := r.cfg.Raft.Leader()
 	info := api.Cluster{Name: r.cfg.Cluster, Node: r.cfg.ID, Version: r.cfg.Version, Leader: leader, Term: r.cfg.Raft.Term(),
-		Voters: []api.Voter{}, Members: []api.Member{}, Demand: api.Demand{Agents: place.Demand(r.cfg.Peers.Snapshot(), time.Now())}}
+		Voters: []api.Voter{}, Members: []api.Member{},
+		Demand: api.Demand{Agents: place.Demand(r.cfg.Peers.Snapshot(), time.Now())}}
 	members := r.cfg.Gossip.Snapshot()
 	known := r.cfg.Directory.Controls()
 	for _, v := range r.cfg.Raft.Voters() {

@@ -29,7 +29,8 @@ type history struct {
 	failed   []task.Attempt // failed has the attempts that rule their nodes out.
 	ofSource []task.Attempt // ofSource has the other attempts, which point to an outage.
 
-	// These nodes have recently failed to start similar tasks. A View fills them in from the Memory.
+	// Similar tasks have recently hung on the nodes in slow, and their source has failed on the nodes in cutOff. A View
+	// fills in both from the Memory.
 	slow, cutOff nodeTimes
 }
 
@@ -44,8 +45,9 @@ func (m *Memory) historyOf(sn *state.Snapshot, t *task.Task, attempts []task.Att
 		h.mistake = &attempts[mistake]
 	}
 	for i, a := range attempts {
-		// A mistake must get a quick answer, so a node that cannot reach the source counts as broken from then on. That
-		// includes the attempt just before the mistake, but not a whole outage that the task has waited for.
+		// A caller must learn of a mistake quickly. Once an attempt points to a mistake, a failure of the source
+		// therefore rules its node out. That also applies to the attempt just before the mistake, but not to earlier
+		// attempts, which may belong to a long outage.
 		if CauseOf(a) == Outage && (mistake < 0 || i < mistake-1) {
 			h.ofSource = append(h.ofSource, a)
 		} else {
@@ -74,8 +76,8 @@ func (h history) rankOf(n *task.Node) rank {
 	return found
 }
 
-// mayWaitFor reports whether a node can run the task now or later. An unhealthy node counts, because a broken one would
-// otherwise fail the whole queue while the engine of the only other one restarts.
+// mayWaitFor reports whether a node can run the task now or later. An unhealthy node counts. Otherwise, in a cluster of
+// two nodes, a broken node would fail the whole queue while the other node's container engine restarts.
 func (h history) mayWaitFor(n *task.Node) bool {
 	return n.Status == task.Ready && !n.Drain && !n.IsLeaving() && h.suits(n, h.task)
 }

@@ -17,10 +17,11 @@ const (
 	maxRecords = 1 << 14
 	// relevantFor is how long a failed start affects other tasks. It exceeds the longest time between two probes.
 	relevantFor = 3 * time.Minute
-	// sharedWithin is how long before an attempt a sign of a shared cause still excuses the attempt's node.
+	// A node is not blamed for a failed attempt if there was a sign of a shared cause after the attempt was placed, or
+	// up to sharedWithin before that.
 	sharedWithin = 10 * time.Second
-	// aloneAfter is how long a source must fail on several nodes, while it works on others, until they are blamed. A
-	// registry that throttles looks the same at first.
+	// aloneAfter is how long a source must fail on several nodes, while it works on others, before the failing nodes
+	// are blamed. At first, a registry that throttles looks the same as broken nodes.
 	aloneAfter = time.Minute
 	// A node is avoided for slowAvoided after a failed start that has taken slowStart or more. The node has just become
 	// empty, and would otherwise be filled with tasks that hang as long.
@@ -28,8 +29,8 @@ const (
 )
 
 // Memory holds the recent failed starts of groups of similar tasks. No group spans owners. The records are not
-// replicated: they only save needless attempts and wrong blame, and Restore finds an outage again after a change of
-// leader. A Memory is safe for concurrent use.
+// replicated, because they only prevent needless attempts and wrong blame. After a change of leader, Restore rebuilds
+// the records of outages. A Memory is safe for concurrent use.
 type Memory struct {
 	suits func(*task.Node, *task.Task) bool
 
@@ -48,7 +49,7 @@ func NewMemory(suits func(*task.Node, *task.Task) bool) *Memory {
 	return m
 }
 
-// nodeTimes has a time for each of some nodes. It is never changed, so that it can be read without a lock.
+// nodeTimes maps nodes to times. It is immutable, so that it can be read without a lock.
 type nodeTimes map[task.NodeID]time.Time
 
 func (all nodeTimes) has(node task.NodeID) bool {
@@ -114,14 +115,15 @@ func programOf(s *task.Spec) uint64 {
 type failures struct {
 	// nodes has the nodes that have failed, and have started no such task since.
 	nodes map[task.NodeID]period
-	// slow has the nodes that are avoided after a slow failure, each with the time of that.
+	// slow has the nodes that are avoided after a slow failure, each with the time of its failure.
 	slow nodeTimes
-	// sharedAt is the last sign that the cause is not in a single node. startedAt is the last start of such a task.
+	// sharedAt is the time of the last sign that the cause is not in a single node. startedAt is when such a task last
+	// started.
 	sharedAt, startedAt time.Time
-	// registryExists means that the Work's registry has been seen, so that its address is no mistake.
+	// registryExists means that the registry of these tasks is known to exist, so its address is not a mistake.
 	registryExists bool
 
-	// In the record of a batch, reason is that of the last item which no node could start.
+	// reason is set only in the record of a batch. It says why the last item that no node could start has failed.
 	reason string
 }
 
@@ -179,7 +181,8 @@ func (f *failures) noteStart(a *task.Attempt, now time.Time) {
 	if !failed {
 		return
 	}
-	// The node has failed too, and works now. Other nodes that have failed at that time deserve no blame either.
+	// This node has failed recently and works now, so the cause was temporary. Other nodes that failed at the same time
+	// are not blamed either.
 	if within(now, own.last, relevantFor) {
 		f.sharedAt = now
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// doubtfulMistakeWaits replaces the limit in Table if there are signs that the node is at fault after all.
+	// doubtfulMistakeWaits replaces Table's wait for a Mistake if there are signs that the node is at fault instead.
 	doubtfulMistakeWaits = 5 * time.Minute
 	// maxNodesRead limits the nodes whose tasks are read for such signs.
 	maxNodesRead = 64
@@ -46,7 +46,8 @@ func (v *View) hasWaitedEnough(h history) bool {
 
 func inOneBatch(a, b *task.Task) bool { return a.Batch != "" && a.Batch == b.Batch }
 
-// contradicts reports whether a task on another node would have failed too if the outcome of t were a mistake.
+// contradicts reports whether other, a task on another node, is evidence that the outcome o of t is not a mistake. That
+// is the case if the same mistake would have made other fail too.
 func contradicts(other, t *task.Task, o task.Outcome) bool {
 	switch {
 	case !task.WorkOf(t, o).Includes(other):
@@ -58,7 +59,8 @@ func contradicts(other, t *task.Task, o task.Outcome) bool {
 	return inOneBatch(t, other) || o != task.ImageDenied && t.Spec.Pull != task.PullAlways
 }
 
-// isOddlyIdle reports whether a node runs nothing although most of many others are full.
+// isOddlyIdle reports whether a node runs no task although most nodes, and more than randomNodes, are full. That
+// suggests that the node is broken.
 func (v *View) isOddlyIdle(h history, node task.NodeID) bool {
 	for t := range v.Snapshot.On(node) {
 		if t.State == task.Running {

@@ -30,12 +30,13 @@ func sourceOf(t *task.Task) source {
 	return s
 }
 
-// outage describes the failures of one source. While few nodes have failed, that may still be their own fault.
+// outage describes the failures of one source. As long as only a few nodes have failed, those nodes may be at fault
+// instead of the source.
 type outage struct {
 	// nodes has the nodes on which the source fails, each with the time of its last failure or probe. They get no such
 	// tasks except probes. A probe is a waiting task that is placed there to see whether the source works again.
 	nodes  nodeTimes
-	reason string // reason is that of the last failure.
+	reason string // reason is the reason of the last failure.
 	// restored means that the record comes from Restore, and that no failure has confirmed it yet.
 	restored bool
 
@@ -118,7 +119,7 @@ func (m *Memory) noteImageObtained(t *task.Task, offline bool, now time.Time) {
 	m.outages.Add(key, o)
 }
 
-// NotePlaced records that a task is being placed on a node. If that is a probe, the next one has to wait.
+// NotePlaced records that a task is being placed on a node. If that attempt is a probe, it delays the next probe.
 func (m *Memory) NotePlaced(t *task.Task, node task.NodeID, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -128,8 +129,8 @@ func (m *Memory) NotePlaced(t *task.Task, node task.NodeID, now time.Time) {
 	}
 }
 
-// Restore finds the outages that the attempts of unfinished tasks show. A new leader calls it before it places or ends
-// tasks. Calling it again does no harm.
+// Restore rebuilds the records of outages from the attempts of unfinished tasks. A new leader calls it before it places
+// or ends tasks. Calling it again does no harm.
 func (m *Memory) Restore(tasks iter.Seq[*task.Task], now time.Time) {
 	found := make(map[source]outage)
 	for t := range tasks {
@@ -150,7 +151,7 @@ func (m *Memory) Restore(tasks iter.Seq[*task.Task], now time.Time) {
 	}
 }
 
-// withAttempts returns the record with the failures of its source among some attempts.
+// withAttempts returns a copy of o that also records each of the attempts in which the source has failed.
 func (o outage) withAttempts(attempts []task.Attempt) outage {
 	for _, a := range attempts {
 		if !a.SourceFailed {

@@ -72,7 +72,7 @@ func (m *Memory) started(t *task.Task, offline bool, now time.Time) (disproved [
 	return disproved
 }
 
-// failed records that a task's live attempt has not started, and completes the report of that.
+// failed records that a task's live attempt has not started, and sets Result.Blame and PassOn in the report.
 func (m *Memory) failed(sn *state.Snapshot, t *task.Task, report *state.Finish, offline bool, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,10 +108,12 @@ func (m *Memory) failed(sn *state.Snapshot, t *task.Task, report *state.Finish, 
 	}
 }
 
-// blameOf returns task.BlameSource if a failure may be part of an outage, and otherwise another blame.
+// blameOf returns task.BlameSource if a failure may be part of an outage. Otherwise it returns the blame that the agent
+// has reported, except that task.BlameSource and task.BlameAddress become task.BlameNode.
 func (m *Memory) blameOf(sn *state.Snapshot, t *task.Task, r *task.Result) task.Blame {
 	reported := r.Blame
-	// In later attempts, an agent waits longer for a silent source than a short pull timeout allows.
+	// In later attempts, an agent waits longer for a source that does not respond. A short pull timeout may then expire
+	// before the agent blames the source.
 	if r.Outcome == task.PullTimedOut && len(t.PassedOn()) >= usualTries && SourceFailedLast(t) {
 		reported = task.BlameSource
 	}
@@ -125,7 +127,8 @@ func (m *Memory) blameOf(sn *state.Snapshot, t *task.Task, r *task.Result) task.
 	if reported == task.BlameSource {
 		registry.registryExists = true
 	}
-	// Nobody watches a batch, so a long wait for a wrong address does less harm there than a lost night.
+	// A batch usually runs unattended. Waiting long for a wrong address does less harm there than failing all items
+	// during an outage.
 	if registry.registryExists || t.Batch != "" {
 		return task.BlameSource
 	}
@@ -162,7 +165,8 @@ func failedTwiceOnLastNode(h history) bool {
 	})
 }
 
-// isHopeless reports whether no node could start other items of the task's batch that have failed in the same way.
+// isHopeless reports whether another item of the task's batch has failed in the same way, and no node could start that
+// item.
 func (m *Memory) isHopeless(t *task.Task, r *task.Result) bool {
 	if t.Batch == "" {
 		return false

@@ -1,8 +1,13 @@
 // Package failedstart decides what happens to a task whose program has not started on its node.
 //
-// Table has the three causes of a failed start, and the response to each. Memory.Complete applies it to the report of
-// an agent: it decides whether the task gets another attempt, and whether earlier nodes are set aside. A View applies
-// it to the queue: it says which nodes a task may use now, and how long the task waits for an outage.
+// Table has the three causes of a failed start, and the response to each. Memory.Complete applies Table to the report
+// of an agent: it decides whether the task gets another attempt, and whether earlier nodes are set aside. A node that
+// is set aside for some kind of task gets such a task only for an occasional trial, or if no better node is left. A
+// View applies Table to the queue: it says which nodes a task may use now, and how long the task waits for an outage to
+// end.
+//
+// The source of a task is the registry or object store from which its image or input files come. A probe is an attempt
+// on a node where the source has failed, and tests whether the source works again.
 //
 // Most decisions follow from the task's own attempts, which are replicated. Memory adds the recent failures of similar
 // tasks. The package starts no goroutine and does not read the clock.
@@ -26,7 +31,7 @@ const (
 
 // Response says how long the leader keeps trying to start a task.
 type Response struct {
-	// Attempts is after how many consecutive failed starts the task ends.
+	// Attempts is the number of consecutive failed starts after which the task ends.
 	Attempts int
 	// TaskWaits and ItemWaits limit how long an ordinary task and an item of a batch wait for another chance. Each is a
 	// duration, QueueTimeout or PullTimeout.
@@ -57,7 +62,8 @@ func CauseOf(a task.Attempt) Cause {
 	return NodeFault
 }
 
-// SourceFailedLast reports whether a task has not started since the source of its image failed its last attempt.
+// SourceFailedLast reports whether a task is still waiting to start, and its last failed attempt was caused by its
+// source.
 func SourceFailedLast(t *task.Task) bool {
 	attempts := t.PassedOn()
 	waits := t.State == task.Pending || t.State == task.Assigned
@@ -79,8 +85,8 @@ func waitLimit(t *task.Task, cause Cause) time.Duration {
 	return limit
 }
 
-// within reports whether less than limit has passed since a time. A time that is far ahead comes from a wrong clock. It
-// counts as long ago, so that it holds no task up.
+// within reports whether less than limit has passed since a time. A time that is far in the future comes from a wrong
+// clock. Such a time counts as long ago, so that it delays no task.
 func within(now, since time.Time, limit time.Duration) bool {
 	return now.Sub(since).Abs() < limit
 }

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// The usual rules favour broken nodes, because those are empty. After usualTries failures, a task therefore goes
-	// only to randomNodes nodes that are drawn at random. If a twentieth of the nodes are broken, all of those are
-	// broken for one task in 160,000.
+	// Normal placement favours broken nodes, because they are empty. After usualTries failures, a task is therefore
+	// restricted to randomNodes nodes that are chosen at random. If 5% of the nodes are broken, only one task in
+	// 160,000 gets nothing but broken nodes.
 	usualTries, randomNodes = 2, 4
-	// repairTime is how long a node has to recover before it gets a task again whose start was interrupted there.
+	// repairTime is how long a task whose start was interrupted waits before it may return to the same node.
 	repairTime = 2 * time.Second
 	// firstReturn is how long a task waits for capacity on other nodes before a node that has failed it may try again.
 	// Each further failure makes the wait four times as long.
@@ -51,7 +51,8 @@ type Filter func(*task.Node) bool
 
 func noNode(*task.Node) bool { return false }
 
-// historyOf returns the history of a waiting task with what the Memory knows, and the outage that concerns the task.
+// historyOf returns the history of a waiting task, and the outage that affects the task. The history includes the nodes
+// on which the task's source fails.
 func (v *View) historyOf(t *task.Task) (history, outage) {
 	h := v.Memory.historyOf(v.Snapshot, t, t.PassedOn())
 	if h.mistake != nil {
@@ -62,7 +63,8 @@ func (v *View) historyOf(t *task.Task) (history, outage) {
 	return h, o
 }
 
-// Preferred returns the nodes that are most likely to start a task. Unlike Filter, it does not change with the wait.
+// Preferred returns the nodes that are most likely to start a task. Unlike the result of Filter, they do not depend on
+// how long the task has waited.
 func (v *View) Preferred(t *task.Task) Filter {
 	h, _ := v.historyOf(t)
 	best := h.best()
@@ -147,8 +149,9 @@ func (v *View) drawnNodes(h history) (ids []task.NodeID) {
 	return ids
 }
 
-// draw returns the indexes of up to randomNodes untried nodes, which depend only on the task and the round. The first
-// has the image if any node does, because an operator may have put it on only a few.
+// draw returns the indexes of up to randomNodes untried nodes. The random choice is seeded with the task's ID and
+// round. If an untried node has the image, the first result is such a node, because an operator may have loaded the
+// image on only a few nodes.
 func (v *View) draw(h history, round int) (drawn []int) {
 	random := sha256.Sum256(fmt.Append(nil, h.task.ID, round))
 	count := v.Nodes.Len()

@@ -11,12 +11,13 @@ const (
 	// The pause between two probes grows with the square of the wait so far, from shortestPause until it reaches
 	// longestPause after a wait of longestPauseAfter. A short outage thus costs only a few more seconds.
 	shortestPause, longestPause, longestPauseAfter = 2 * time.Second, time.Minute, 150 * time.Second
-	// sharedNodes is on how many nodes a source must fail until the other nodes are expected to fail too. Fewer nodes
-	// prove little, because broken nodes are empty and therefore get tasks first.
+	// sharedNodes is the number of nodes on which a source must fail before the other nodes are expected to fail too.
+	// Fewer nodes prove little, because broken nodes are empty and therefore get tasks first.
 	sharedNodes = 4
 )
 
-// Wait describes a task whose source fails on nodes that are not known to be broken, or on all that the task may use.
+// Wait describes how a task waits for an outage to end. A task waits if its source fails on a node that is not known to
+// be broken, or on all nodes that the task may use.
 type Wait struct {
 	// Group is equal for the tasks that may use the same nodes.
 	Group Group
@@ -30,7 +31,7 @@ type Wait struct {
 	WorksElsewhere bool
 	// Until is when the task has waited long enough, and must end.
 	Until  time.Time
-	Reason string // Reason says what the source does.
+	Reason string // Reason says how the source has last failed.
 }
 
 // Group is a comparable key; see Wait.Group.
@@ -42,8 +43,8 @@ type Group struct {
 
 // extent says how far an outage affects the nodes of a Group.
 type extent struct {
-	all     bool // No node is left.
-	failing int  // So many nodes have failed that are not known to be broken.
+	all     bool // The source fails on all nodes that the tasks may use.
+	failing int  // failing counts the nodes on which the source fails, except those known to be broken.
 	works   bool // See Wait.WorksElsewhere.
 }
 
@@ -88,8 +89,8 @@ func (v *View) SuspendsQueueTimeout(t *task.Task) bool {
 	return !o.endedAt.IsZero() && v.Now.Before(queueDeadline(t, o))
 }
 
-// queueDeadline returns when a task's queue timeout passes. It begins again after an outage, except in API v1, whose
-// caller holds a request open.
+// queueDeadline returns when a task's queue timeout expires. The timeout restarts after an outage, except in API v1,
+// whose caller holds a request open.
 func queueDeadline(t *task.Task, o outage) time.Time {
 	since := queuedAt(t)
 	if attempts := t.PassedOn(); len(attempts) > 0 {
@@ -112,8 +113,8 @@ func queuedAt(t *task.Task) time.Time {
 	return queued
 }
 
-// beganAt returns when a task began to wait for an outage. The items of a batch share one wait, so that those which are
-// left after it end quickly.
+// beganAt returns when a task began to wait for an outage. All items of a batch share this time, so that the remaining
+// items fail quickly once the limit has passed.
 func (v *View) beganAt(t *task.Task, o outage) time.Time {
 	if b := v.Snapshot.Batch(t.Batch); b != nil {
 		return later(o.since, b.Template.SubmittedAt)
@@ -149,8 +150,8 @@ func (v *View) extentOf(h history, o outage) (Group, extent) {
 	return group, e
 }
 
-// pause returns the time until the next attempt of a task that has waited so long. Up to a quarter is taken off,
-// depending on the task and its attempt, so that tasks which have failed together do not return together.
+// pause returns the time until a task's next attempt, given how long the task has waited. A jitter of up to a quarter
+// is subtracted, so that tasks which have failed together do not retry together.
 func pause(t *task.Task, waited time.Duration) time.Duration {
 	part := min(1, max(0, waited.Seconds()/longestPauseAfter.Seconds()))
 	full := shortestPause + time.Duration(part*part*float64(longestPause-shortestPause))
@@ -168,15 +169,16 @@ func (v *View) backsOff(h history) bool {
 	return within(v.Now, last, pause(h.task, last.Sub(first)))
 }
 
-// probeDue reports whether a task may be the next probe. A task that has arrived recently may do so sooner than one
-// that has waited for long, so that a caller who tries again does not wait a minute for a source that works.
+// probeDue reports whether a task may be the next probe. A new task may probe sooner than one that has waited long, so
+// that a caller who resubmits a task does not wait a minute for a source that works again.
 func (v *View) probeDue(h history, o outage) bool {
 	waited := o.triedAt.Sub(v.beganAt(h.task, o))
 	return !within(v.Now, o.triedAt, pause(h.task, waited)) && !v.backsOff(h)
 }
 
-// ProbeNode returns the node that a task should try although its source has failed there, or nil. That is the node
-// which has not been tried for the longest time. Nodes that are set aside have their own trials while others are left.
+// ProbeNode returns the node that a task should try although its source has failed there, or nil. It chooses the node
+// that was tried least recently. It skips nodes that are set aside, because they get separate trials, unless the source
+// fails on all nodes.
 func (v *View) ProbeNode(t *task.Task) *task.Node {
 	h, o := v.historyOf(t)
 	if len(o.nodes) == 0 || !v.probeDue(h, o) {

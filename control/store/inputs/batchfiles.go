@@ -22,9 +22,10 @@ const (
 
 var errNoTurn = errors.New("other items of the batch are getting their files")
 
-// batchFiles are the files for the items of a running batch. Each item gets the batch's shared files, then its per-item files, and then the
-// files that retries have added. No client sends files to an item directly, so the item's agent is called even while the store is down. The
-// calls keep an attempt waiting that Sender.endAttempt cannot end; without them, one item after another would fail.
+// batchFiles are the files for the items of a running batch. Each item gets the batch's shared files, then its per-item
+// files, and then the files that retries have added. No client sends files to an item directly, so the item's agent is
+// called even while the store is down. If Sender.endAttempt cannot end the attempt, these calls keep it waiting.
+// Without them, one item after another would fail.
 type batchFiles struct {
 	keeper   *Keeper
 	batch    *state.Batch

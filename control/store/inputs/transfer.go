@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// storePatience is how long an attempt waits for a failing store. Its task then waits in the queue instead, where
-	// it keeps no other work from the node.
+	// storePatience is how long an attempt waits for a failing store. Its task then waits in the queue instead, so that
+	// the node is free for other work.
 	storePatience = 5 * time.Second
 	// noticeWithin limits the call that ends such an attempt. The call blocks while the attempt waits for its image,
 	// and the store may recover meanwhile.
@@ -62,7 +62,7 @@ func (s *Sender) endAttempt(ctx context.Context, t *task.Task) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, noticeWithin)
 	defer cancel()
-	_ = s.agents.FilesUnavailable(ctx, t) // If it fails, the attempt waits on, and the next failed read repeats it.
+	_ = s.agents.FilesUnavailable(ctx, t) // After an error, the next failed read repeats this call.
 }
 
 // copy copies the files of a batch to the batch that retries it, because the original's folder may be deleted first.

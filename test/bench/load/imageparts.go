@@ -8,7 +8,7 @@ const (
 	dockerRuntime = "docker"
 )
 
-// imagePart is a part that largeImageCommand measures.
+// imagePart is a part of the benchmark that measures images. It runs in a child process; see largeImageCommand.
 type imagePart struct {
 	name        string
 	nodes       int  // the number of engines beside that of the laptop

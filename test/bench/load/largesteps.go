@@ -203,8 +203,9 @@ func (b *largeBench) sh(format string, args ...any) step {
 	return func(ctx context.Context) error {
 		script := exec.CommandContext(ctx, "sh", "-ec", fmt.Sprintf(format, args...))
 		script.Dir, script.WaitDelay = b.job.Dir, time.Second
-		script.Env = append(b.cluster.callerEnv(b.job.Dir), "PATH="+b.job.Bin+":"+os.Getenv("PATH"), "ARCHIVE="+b.job.Archive,
-			"DOCKER_HOST="+b.callerEngine.address(), "DOCKER_CONFIG="+string(b.callerEngine)+"/client")
+		script.Env = append(b.cluster.callerEnv(b.job.Dir), "PATH="+b.job.Bin+":"+os.Getenv("PATH"),
+			"ARCHIVE="+b.job.Archive, "DOCKER_HOST="+b.callerEngine.address(),
+			"DOCKER_CONFIG="+string(b.callerEngine)+"/client")
 		_, err := outputOf(script)
 		return err
 	}

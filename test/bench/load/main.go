@@ -66,7 +66,12 @@ type options struct {
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "schedules", "rates", "sandbox", "pause", "ports", "hosts", "headers", "density", "saves", "manysaves", "resting", "store", "itemfiles", "broken", "images", "largeimage", "largepull", "desktop", "smallimage", "burst", "controlplane", "scale", "batches", "unread", "hashing", "backup", "overload", "needs", "unauthenticated"}
+var parts = []string{
+	"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "mixed", "schedules", "rates",
+	"sandbox", "pause", "ports", "hosts", "headers", "density", "saves", "manysaves", "resting", "store", "itemfiles",
+	"broken", "images", "largeimage", "largepull", "desktop", "smallimage", "burst", "controlplane", "scale", "batches",
+	"unread", "hashing", "backup", "overload", "needs", "unauthenticated",
+}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -120,7 +125,8 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.itemFiles, "item-files", 200, "`NUMBER` of files in the part itemfiles, which also runs ten times as many")
 	imageSizes := f.String("image-sizes", "", "`SIZES` of the image in the part images, which compares the first with a registry; 400MiB,4GiB by default, and 40MiB,400MiB with -quick")
 	o.engines = []string{"installed", "current"}
-	f.Func("engine", "run the parts from largeimage to smallimage only on this `KIND` of engine: installed, or current with the containerd store", o.keepEngine)
+	f.Func("engine", "run the parts from largeimage to smallimage only on this `KIND` of engine: "+
+		"installed, or current with the containerd store", o.keepEngine)
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {

@@ -43,8 +43,17 @@ func TestPartsOfARunTakeTheirPlaceAmongTheOthers(t *testing.T) {
 		t.Errorf("got %+v of a whole run", got)
 	}
 	for _, part := range parts { // all parts are covered
-		whole := &report{Rows: []row{{}}, WarmCost: &warmCost{}, Throughput: []throughput{{}}, Idle: []idle{{}}, ControlPlane: &controlPlane{}, Scale: []scaleRun{{}}, Hashing: &hashing{}, Backup: &backupCost{}, Overload: []overload{{}}, Needs: &needs{}, Unauthenticated: &unauthenticated{},
-			Operations: map[string]latency{"GET /x": {}}, Direct: []row{{}}, Mixed: []row{{}}, DirectThroughput: []throughput{{}}, Bursts: []burst{{}}, Batches: &batches{}, Images: []imageRow{{}}, Broken: []brokenRun{{}}, ItemFiles: &itemFilesResults{}, Unread: []unreadBatch{{}}, Sandboxes: &sandboxes{}, Ports: &portResults{}, Hosts: &hostResults{}, Headers: &headerResults{}, Schedules: []scheduleRow{{}}, Pauses: &pauses{}, Density: []density{{}}, Store: &storeResults{}, Saves: &saves{}, ManySaves: &manySaves{}, Resting: []resting{{}}}
+		whole := &report{
+			Rows: []row{{}}, WarmCost: &warmCost{}, Throughput: []throughput{{}}, Idle: []idle{{}},
+			ControlPlane: &controlPlane{}, Scale: []scaleRun{{}}, Hashing: &hashing{}, Backup: &backupCost{},
+			Overload: []overload{{}}, Needs: &needs{}, Unauthenticated: &unauthenticated{},
+			Operations: map[string]latency{"GET /x": {}}, Direct: []row{{}}, Mixed: []row{{}},
+			DirectThroughput: []throughput{{}}, Bursts: []burst{{}}, Batches: &batches{}, Images: []imageRow{{}},
+			Broken: []brokenRun{{}}, ItemFiles: &itemFilesResults{}, Unread: []unreadBatch{{}}, Sandboxes: &sandboxes{},
+			Ports: &portResults{}, Hosts: &hostResults{}, Headers: &headerResults{}, Schedules: []scheduleRow{{}},
+			Pauses: &pauses{}, Density: []density{{}}, Store: &storeResults{}, Saves: &saves{}, ManySaves: &manySaves{},
+			Resting: []resting{{}},
+		}
 		for _, imagePart := range imageParts {
 			*whole.imageRuns(imagePart.name) = []largeImageRun{{}}
 		}

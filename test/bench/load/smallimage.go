@@ -63,7 +63,8 @@ func (b *largeBench) smallPulls(hub *registry.Registry, agentRuntime string) ste
 			if err != nil {
 				return err
 			}
-			docker = append(docker, b.time(ctx, b.sh("docker pull -q %s; docker run --network=none %[1]s /bin/true", image)))
+			pullAndRun := b.sh("docker pull -q %s; docker run --network=none %[1]s /bin/true", image)
+			docker = append(docker, b.time(ctx, pullAndRun))
 			ecs = append(ecs, b.timeAndWeigh(ctx, b.sh("ecsctl run %s /bin/true", image)))
 		}
 		const peer = "docker pull and run"

@@ -28,7 +28,7 @@ const (
 	Hanging         Fault = "hangs when it creates containers"
 )
 
-// Outage is not a node's own fault: a test gives it to all nodes. It affects only the images of FailingRegistry.
+// Outage simulates a failing registry, so a test sets it on all nodes. It affects only the images of FailingRegistry.
 const Outage Fault = "gets errors from one registry"
 
 // FailingRegistry is the host that Outage affects.

@@ -1,5 +1,5 @@
-// Package imagestore is the image store of Docker Engine in memory, for tests of the agent's image code that need many
-// nodes or a simulated clock.
+// Package imagestore is an in-memory fake of Docker Engine's image store. It serves tests of the agent's image code
+// that need many nodes or a simulated clock.
 package imagestore
 
 import (
@@ -102,8 +102,10 @@ func (s *Store) Load(_ context.Context, archive io.Reader) error {
 			return &runtime.Failure{Outcome: task.ImageInvalid, Reason: fmt.Sprint("invalid diffID for layer ", i)}
 		}
 	}
-	s.Put(m.RepoTags[0], runtime.StoredImage{ID: digestOf(files[m.Config]), Platform: config.OS + "/" + config.Architecture,
-		Bytes: 1, Tagged: true, DiffIDs: ids})
+	s.Put(m.RepoTags[0], runtime.StoredImage{
+		ID: digestOf(files[m.Config]), Platform: config.OS + "/" + config.Architecture,
+		Bytes: 1, Tagged: true, DiffIDs: ids,
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.loads++
@@ -168,7 +170,8 @@ func (s *Store) List(context.Context) ([]string, error) {
 
 // Holds implements runtime.ImageStore.
 func (s *Store) Holds(_ context.Context, repository string) (bool, error) {
-	return slices.ContainsFunc(s.Names(), func(name string) bool { return strings.HasPrefix(name, repository+"@") }), nil
+	inRepository := func(name string) bool { return strings.HasPrefix(name, repository+"@") }
+	return slices.ContainsFunc(s.Names(), inRepository), nil
 }
 
 // Remove implements runtime.ImageStore.

@@ -36,7 +36,8 @@ func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
 	s.batch(s.sleeps(scale.Of("1", "3")), scale.Of(30, 100))
 	s.contains(s.prints("nodes", "ls"), "ready, set aside", "images of the default registry for a1")
 	found, _, code := s.Ecsctl("doctor", "--cluster")
-	if s.contains(found, "agent a1 is set aside", "the default registry"); code != 1 {
+	s.contains(found, "agent a1 is set aside", "the default registry")
+	if code != 1 {
 		t.Errorf("doctor exits with %d, want 1", code)
 	}
 	_, _, metrics := s.Get(0, "/metrics")
@@ -53,7 +54,8 @@ func TestANodeWithoutItsRegistryFailsNoTaskAndReturns(t *testing.T) {
 	}(ann.prints("run", "-d", "--idle", short(s.push("box", nil)))))
 	large := filepath.Join(t.TempDir(), "large")
 	s.must(os.WriteFile(large, make([]byte, 5e6), 0o644))
-	s.contains(s.team("bob").prints("run", "--at-most-once", "--file", large+":/in", short(s.push("files", nil)), "sh", "-c", "wc -c /in"), "5000000")
+	s.contains(s.team("bob").prints("run", "--at-most-once", "--file", large+":/in",
+		short(s.push("files", nil)), "sh", "-c", "wc -c /in"), "5000000")
 	s.team("eve").Script(t, "echo hi | ecsctl run -i "+short(s.push("input", nil))+" sh -c cat").Prints(t, "hi\n")
 
 	target.Store(&url.URL{Scheme: "http", Host: s.hub})

@@ -53,8 +53,8 @@ func TestNoImageCrashesTheEngine(t *testing.T) {
 	}
 }
 
-// compare checks that the engine pulls the image of each behaviour, and that a task runs it in both runtimes. Each of
-// the three gets a registry and an image of its own, and has that much time.
+// compare checks that the engine pulls the image of each behaviour, and that a task runs it in both runtimes. The
+// engine and each runtime get a separate registry and image, and the same time limit.
 func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
 	docker, err := client.NewClientWithOpts(client.WithHost(s.engine.Host()), client.WithAPIVersionNegotiation())
 	must(t, err)

@@ -62,9 +62,9 @@ func (a *Archive) Images() ([]*Image, error) {
 	return c.images, nil
 }
 
-// ImagesOfBlobs returns the images of the OCI index or manifest with a digest, and leaves out the same ones as
-// Archive.Images. There are none if that blob is missing or of another kind. open returns the blob with a digest, or
-// nil if it is missing. No layer is read.
+// ImagesOfBlobs returns the images of the OCI index or manifest that has the given digest. It omits the same images as
+// Archive.Images. The result is empty if that blob is missing, or is neither an index nor a manifest. open returns a
+// blob by its digest, or nil if the blob is missing. No layer is read.
 func ImagesOfBlobs(digest string, open func(digest string) (*io.SectionReader, error)) ([]*Image, error) {
 	hash, err := v1.NewHash(digest)
 	if err != nil {
@@ -75,7 +75,7 @@ func ImagesOfBlobs(digest string, open func(digest string) (*io.SectionReader, e
 		return open(algorithm + ":" + hex)
 	}}
 	root := blob(v1.Descriptor{Digest: hash})
-	// The kind of the blob is unknown here. Each of these calls ignores the other's kind.
+	// The blob may be an index or a manifest. addIndex ignores a manifest, and addManifest ignores an index.
 	if err := c.addIndex(root, nil, 1); err != nil {
 		return nil, err
 	}

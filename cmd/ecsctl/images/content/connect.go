@@ -17,7 +17,7 @@ func connect(ctx context.Context, dial Dialer) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A connection through a program has no deadlines, so only closing it ends a read.
+	// The connection may be a pipe to the docker command, which has no deadlines. Only closing it interrupts a read.
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	received := bufio.NewReader(conn)

@@ -45,9 +45,9 @@ func (s *Store) Close() {
 	_ = s.conn.Close() // It fails only when it is called twice.
 }
 
-// Open returns a blob without reading it, or nil if the store lacks it. The blob can be read until ctx ends, and is
-// quickest to read in order. Open fails if the engine has no content service. The errors of Open and of reading have
-// the type *os.PathError, which tells them from errors in the blob's bytes.
+// Open returns a blob without reading it, or nil if the store lacks it. The blob can be read until ctx ends, and
+// sequential reads are fastest. Open fails if the engine has no content service. The errors of Open and of reads have
+// the type *os.PathError, so that callers can distinguish them from errors about corrupt content.
 func (s *Store) Open(ctx context.Context, digest string) (*io.SectionReader, error) {
 	response, err := s.client.Info(ctx, &contentapi.InfoRequest{Digest: digest})
 	if status.Code(err) == codes.NotFound {

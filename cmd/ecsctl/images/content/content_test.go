@@ -62,7 +62,9 @@ func newStore(t *testing.T) (*Store, *fakeContent) {
 	server.Config.Protocols.SetUnencryptedHTTP2(true)
 	server.Start()
 	t.Cleanup(server.Close)
-	store, err := New(func(context.Context) (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) })
+	store, err := New(func(context.Context) (net.Conn, error) {
+		return net.Dial("tcp", server.Listener.Addr().String())
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

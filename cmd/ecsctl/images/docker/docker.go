@@ -95,8 +95,8 @@ func (p Program) Host(ctx context.Context) string {
 	return host
 }
 
-// Dial opens a connection to the API of the program's engine, in whatever way the caller's context prescribes: a
-// socket, a named pipe, TLS or SSH. The connection has no deadlines. Closing it ends the process that carries it.
+// Dial opens a connection to the API of the program's engine. It uses the transport of the user's Docker context: a
+// socket, a named pipe, TLS or SSH. The connection has no deadlines. Closing it ends the child process that relays it.
 func (p Program) Dial(ctx context.Context) (net.Conn, error) {
 	return commandconn.New(ctx, string(p), "system", "dial-stdio")
 }

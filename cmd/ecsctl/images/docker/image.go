@@ -17,7 +17,7 @@ type Image struct {
 	// Config has all of the image's OCI configuration that a cluster keeps. It is nil if the engine has not described the image fully.
 	Config []byte
 	Layers []string // the digests of the uncompressed tars, from the lowest one up
-	// Classic is true if the engine names directories for the layers, which the containerd image store never does.
+	// Classic is true if the image is in Docker's classic image store. Only that store reports GraphDriver data.
 	Classic bool
 }
 

@@ -12,8 +12,8 @@ import (
 	"ecs/cmd/ecsctl/images/archive"
 )
 
-// pushCost is about how many bytes docker save reads from the classic store in the time that a push needs for one.
-// A push compresses each layer on one core, and works on up to four unwanted layers meanwhile.
+// pushCost is roughly how many times slower a push reads the classic store than docker save does. A push compresses
+// each layer on one core, and works on up to four unwanted layers meanwhile.
 const pushCost = 8
 
 var errSaveIsFaster = errors.New("so much of the image is wanted that docker save is faster")
