@@ -158,7 +158,9 @@ func (r *Repository) tryServers(ctx context.Context, op operation, watched *outa
 			"name the image by its digest", nil)
 	}
 	own := failures[len(failures)-1]
-	if own.Outcome != task.ImageUnavailable || errors.As(own, new(*statusError)) && own.Blame == task.BlameSource {
+	asked := !op.byTag || !r.registry().NoTags
+	overloaded := errors.As(own, new(*statusError)) && own.Blame == task.BlameSource
+	if asked && (own.Outcome != task.ImageUnavailable || overloaded) {
 		return own // The registry responds, so it is the better source.
 	}
 	for _, s := range mirrors {

@@ -145,7 +145,7 @@ func readLayer(ctx context.Context, from Source, budget *Budget, use func(plain 
 		// The rest of the stream must be read, because the digests are compared only at its end.
 		_, err = io.Copy(io.Discard, plain)
 	}
-	if errors.Is(err, ErrTooLarge) {
+	if errors.Is(err, ErrTooLarge) || errors.Is(err, errNoXz) {
 		download.stop(err)
 	} else if err != nil && from.Digest == "" {
 		download.stop(fmt.Errorf("%w (%v)", ErrInvalid, err))
@@ -238,6 +238,9 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	return err
 }
 
+// errNoXz is a fault of the node, so it does not wrap ErrInvalid.
+var errNoXz = errors.New("a layer is compressed with xz, and this node can't start the program xz")
+
 // unxz decompresses an xz stream with the program xz, as Docker Engine does. Unlike the libraries for Go, that program
 // can limit the memory that a stream's header demands.
 func unxz(to io.Writer, from io.Reader) error {
@@ -248,7 +251,7 @@ func unxz(to io.Writer, from io.Reader) error {
 		err = xz.Start()
 	}
 	if err != nil {
-		return errors.New("it is compressed with xz, and the node lacks the program xz")
+		return fmt.Errorf("%w: %w", errNoXz, err)
 	}
 	if _, err := io.Copy(to, plain); err != nil {
 		_ = xz.Process.Kill() // This fails only if xz has ended already.

@@ -181,3 +181,14 @@ func TestManyEntriesNeedLittleMemoryAndKeepTheirTimes(t *testing.T) {
 		t.Errorf("the directory has the time %v, want %v", top.ModTime(), made)
 	}
 }
+
+func TestANodeWithoutXzDoesNotBlameTheImage(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	from := Source{Copy: func(_ context.Context, to io.Writer) error {
+		_, err := io.WriteString(to, "\xfd7zXZ\x00 and so on")
+		return err
+	}}
+	if err := Verify(t.Context(), from, io.Discard, &Budget{Bytes: 1 << 20}); !errors.Is(err, errNoXz) || errors.Is(err, ErrInvalid) {
+		t.Errorf("got %v, want a fault of the node", err)
+	}
+}
