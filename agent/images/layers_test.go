@@ -181,7 +181,10 @@ func TestARedirectGetsNoLoginAndRevealsNothing(t *testing.T) {
 		t.Errorf("got %v, want nothing about that server", err)
 	}
 	works.Store(true)
-	b.mustEnsure(t, "alice", ref, alice, digest)
+	// A task would be handed back until the download's next try. A request without a task waits for it.
+	if got, err := b.Ensure(t.Context(), Request{Ref: ref, Owner: "alice", Auth: alice}); err != nil || got.Digest != digest {
+		t.Errorf("got %+v, %v, want the image", got, err)
+	}
 }
 
 func TestLayersComeThroughTheMirrorAndTheProxyOfTheEngine(t *testing.T) {

@@ -246,7 +246,7 @@ func isFromRegistry(header http.Header) bool {
 
 // isRegistry reports whether the server is known to be a registry, from its earlier responses or from Config.Known.
 func (s *server) isRegistry() bool {
-	return s.Host == DockerHubHost || s.client.registries.Contains(s.Host) || s.client.cfg.Known(s.target.Registry)
+	return s.client.registries.Contains(s.Host) || s.client.cfg.Known(s.target.Registry)
 }
 
 // hidden reports whether the caller must not learn how the server responds. Otherwise a task could find out which
