@@ -100,6 +100,9 @@ func startsDirectly(t *testing.T, m *machine.Machine) {
 	id = start()
 	m.Run("systemctl kill --kill-whom main --signal STOP ecs-agent; systemctl stop --no-block ecs-agent; systemctl kill --kill-whom main --signal KILL ecs-agent || true") // it removes nothing
 	m.Run("ls " + dirs + id + ".*")
+	// The agent may have been killed while it had frozen a container.
+	m.Run("for state in /sys/fs/cgroup/freezer" + systemSlice + "/ecs-tasks.service/" + id + ".*/freezer.state; do " +
+		`test ! -e "$state" || echo FROZEN >"$state"; done`)
 	began := time.Now()
 	if err := m.Reboot(); err != nil {
 		t.Fatal(err)
