@@ -68,11 +68,7 @@ func (r *remoteImages) ensure(ctx context.Context, ref reference, q Request) (ru
 
 // pull asks the registry which image the task may run, and downloads that image unless the node has it.
 func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
-	digest, err := r.permissions.permit(ctx, ref, q)
-	if err != nil {
-		return runtime.Image{}, err
-	}
-	order, err := q.order(ctx, r.cfg.Direct, ref.at(digest))
+	digest, order, err := r.order(ctx, ref, q)
 	if err != nil {
 		return runtime.Image{}, err
 	}
@@ -95,6 +91,16 @@ func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runt
 	}
 	r.lastRun.Add(ref.asked, digest)
 	return runtime.Image{ID: found.ID, Digest: digest, Offline: offline}, nil
+}
+
+// order asks the registry for the digest of the image that the task may run, and returns the Order for that image.
+func (r *remoteImages) order(ctx context.Context, ref reference, q Request) (digest string, _ fetch.Order, _ error) {
+	digest, err := r.permissions.permit(ctx, ref, q)
+	if err != nil {
+		return "", fetch.Order{}, err
+	}
+	order, err := q.order(ctx, r.cfg.Direct, ref.at(digest))
+	return digest, order, err
 }
 
 // checkPlatform rejects an image for another platform. The agent downloads no such image, but the engine does.
@@ -163,11 +169,7 @@ func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request
 // permitted asks the registry whether the task's credentials give access to ref, and which digest ref points to. It
 // then looks for the image with that digest on the node.
 func (r *remoteImages) permitted(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
-	digest, err := r.permissions.permit(ctx, ref, q)
-	if err != nil {
-		return runtime.Image{}, err
-	}
-	order, err := q.order(ctx, r.cfg.Direct, ref.at(digest))
+	digest, order, err := r.order(ctx, ref, q)
 	if err != nil {
 		return runtime.Image{}, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"ecs/proto/api"
 	"ecs/test/fake/registry"
@@ -80,5 +81,9 @@ func TestRegistryWithPasswords(t *testing.T) {
 
 	hub.Stop()
 	run("allowed before the registry went", bobs, hub.Host+app+":2", bob, api.OutcomeExited)
-	run("never asked before the registry went", bobs, hub.Host+app+":3", bob, api.OutcomeImageUnavailable)
+	unknown := api.TaskRequest{Image: hub.Host + app + ":3", Command: []string{"/prog"}, RegistryAuth: bob}
+	unknown.Timeouts.Pull = api.Duration(6 * time.Second) // The task waits that long for the registry to return.
+	if got := bobs.Run(t, 0, unknown); got.Outcome != api.OutcomeImageUnavailable {
+		t.Errorf("never asked before the registry went: got %s (%s), want image_unavailable", got.Outcome, got.Reason)
+	}
 }

@@ -134,7 +134,7 @@ func TestPullsThatFailSayWhy(t *testing.T) {
 		auth      *task.RegistryAuth
 		want      task.Outcome
 	}{
-		{"no such digest", host + "/team/app" + zero, nil, task.ImageNotFound},
+		{"no such digest", host + "/team/private" + zero, alice, task.ImageNotFound},
 		{"private, nobody", private, nil, task.ImageDenied},
 		{"private, somebody else", private, bob, task.ImageDenied},
 		{"private, wrong password", private, &task.RegistryAuth{Username: "alice", Password: "no"}, task.ImageDenied},
