@@ -185,8 +185,8 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Await lets the uploads in Receive begin, waits for the task's input files, and returns the path of their tar archive.
-// Await may be called only once.
+// Await waits for the task's input files, and returns the path of their tar archive. Calls of Receive block until Await
+// has been called. Await may be called only once.
 func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	a.note()
 	close(a.ready)

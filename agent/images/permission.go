@@ -87,8 +87,8 @@ func (p *permissions) forget(ref reference, q Request, onlyFree bool) {
 	}
 }
 
-// permit returns the digest of the image that the request may run, following its pull policy. Concurrent calls share
-// one request to the registry.
+// permit returns the digest of the image that a task may run. The task's pull policy decides whether a remembered
+// response is enough. Tasks that need the same response at the same time ask the registry only once.
 func (p *permissions) permit(ctx context.Context, ref reference, q Request) (digest string, _ error) {
 	key := checkKey{permissionKey: p.keyOf(ref, q)}
 	last, _ := p.known.Get(key.permissionKey)

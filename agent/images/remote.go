@@ -103,7 +103,8 @@ func (r *remoteImages) order(ctx context.Context, ref reference, q Request) (dig
 	return digest, order, err
 }
 
-// checkPlatform rejects an image for another platform. The agent downloads no such image, but the engine does.
+// checkPlatform rejects an image for another platform. The agent's own download checks that in advance, but an image
+// that the engine has pulled can be checked only afterwards.
 func (r *remoteImages) checkPlatform(ref reference, image runtime.StoredImage) error {
 	if err := registry.CheckPlatform(image.Platform, r.cfg.Platform); err != nil {
 		return registry.Target{Name: ref.asked, Registry: ref.registry}.Invalid(err.Error(), nil)

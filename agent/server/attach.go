@@ -56,7 +56,7 @@ type Attempts interface {
 const (
 	maxPiece   = 32 << 10 // maxPiece limits the bytes in one piece of input.
 	maxAhead   = 8        // maxAhead limits how many unacknowledged pieces a client may have sent.
-	maxWriters = 1024     // maxWriters limits the number of clients whose count of sent bytes the server remembers.
+	maxWriters = 1024     // maxWriters limits how many clients can resume their input after a reconnect.
 	maxName    = 64       // maxName is the maximum length in bytes of a client's name.
 )
 

@@ -115,7 +115,8 @@ type Image struct {
 	// Handle identifies this copy of the image: by its id if Unpacked is set, and by its name in the engine otherwise.
 	Handle   string
 	Unpacked bool
-	// Name has the same form as Query.Name. It is empty for an unpacked layer that belongs to no image.
+	// Name is repository@digest, or the task.ImageKey of a stored image. The Catalog also lists leftover layers, so that
+	// they get removed. Their Name is empty.
 	Name  string
 	Owner string
 	// Refs lists the references with which tasks have most recently asked for the image.
