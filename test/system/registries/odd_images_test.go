@@ -181,7 +181,7 @@ func oddIndexes() []behaviour {
 		{name: "an index names no platform", only: containerd,
 			image: listed(func(_ *image, own fields) []fields { return []fields{own} })},
 		{name: "an index lists a missing manifest", image: listed(func(img *image, own fields) []fields {
-			return []fields{with(img.decoy("linux", "s390x", ""), fields{"digest": digestOf(nil)}), native(own)}
+			return []fields{with(img.decoy("linux", "s390x", ""), fields{"digest": digestOf([]byte("absent"))}), native(own)}
 		})},
 		{name: "an index has a wrong size", only: classic, image: listed(func(_ *image, own fields) []fields {
 			return []fields{with(native(own), fields{"size": 7})}

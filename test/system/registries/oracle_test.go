@@ -111,7 +111,9 @@ func pull(ctx context.Context, docker *client.Client, req api.TaskRequest, limit
 		var message struct{ Error string }
 		switch err := messages.Decode(&message); {
 		case errors.Is(err, io.EOF):
-			return nil
+			// The containerd image store also reports success for an image that it can't read afterwards.
+			_, err := docker.ImageInspect(ctx, req.Image)
+			return err
 		case err != nil:
 			return err
 		case message.Error != "":
