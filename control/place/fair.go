@@ -26,8 +26,8 @@ type queue struct {
 	split   bool
 	misses  misses
 	detours int // how many tasks were kept away from nodes with room
-	// outages has the groups of tasks that wait for an outage and have found no node. The value is true if not even a
-	// probe has found one.
+	// outages holds the groups of tasks whose registry or store is down, and which have found no node in this round.
+	// The value is true if no node was left even for a probe, which is a task that tests whether the outage is over.
 	outages map[failedstart.Group]bool
 	skipped int // how many tasks of those groups were skipped
 }

@@ -154,7 +154,7 @@ func (c *Calls[K, V]) join(ctx context.Context, key K, work func(context.Context
 
 func (c *Calls[K, V]) run(key K, shared *call[V], work func(context.Context, *Job) (V, error)) {
 	defer close(shared.done)
-	// The work gets its own context, so that shared.ctx shows afterwards whether the call was cancelled.
+	// Do repeats a call whose shared.ctx was cancelled. So a normal end must cancel only this child context.
 	ctx, cancel := context.WithCancel(outage.With(shared.ctx, &shared.monitor))
 	defer cancel()
 	shared.value, shared.err = work(ctx, &shared.Job)

@@ -298,7 +298,7 @@ func (x *exchange) fail(status int) {
 	x.json(fields{"errors": []fields{{"code": cmp.Or(codes[status], "UNKNOWN"), "message": http.StatusText(status)}}})
 }
 
-// replace replaces the response by an empty one.
+// replace discards the registry's response, and sends one with the given status and no body instead.
 func (x *exchange) replace(status int) {
 	x.status, x.body = status, nil
 	for _, name := range []string{"Docker-Content-Digest", "Content-Range", "Content-Type", "Www-Authenticate"} {
