@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"ecs/control/relay"
-	"ecs/control/sandbox/pause"
 	"ecs/control/state"
-	"ecs/control/store/images"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -25,47 +22,22 @@ func (l *Lifecycle) Commit(ctx context.Context, t *task.Task, name, byKey string
 	if err := l.TellRollback(ctx, t); err != nil {
 		return image, err
 	}
-	err = images.Retry(func() error {
-		files, err := l.files(ctx, t.ID)
-		if err != nil {
-			return err
-		}
-		image, err = l.Images.Name(ctx, state.ImageName{Owner: t.Owner, Name: name, Digest: files.Image.Digest, CreatedBy: byKey, Task: t.ID})
-		if err != nil {
-			files.Of = nil // a refused commit is no save, so that its layers do not count against the owner
-		}
-		l.release(ctx, t.Owner, files)
+	err = l.withFiles(ctx, t, func(files task.StoredImage) (err error) {
+		named := state.ImageName{Owner: t.Owner, Name: name, Digest: files.Digest, CreatedBy: byKey, Task: t.ID}
+		image, err = l.Images.Name(ctx, named)
 		return err
 	})
 	return image, err
 }
 
-// files returns an image with the current files of a sandbox. A new image expires unless it is given a name or a task uses it.
-func (l *Lifecycle) files(ctx context.Context, id task.ID) (files pause.Files, err error) {
-	t, err := l.known(id)
-	if err != nil {
-		return files, err
-	}
-	saved, err := l.whileRunning(ctx, t, func(t *task.Task) (err error) {
-		files = pause.Files{Of: t, At: time.Now()}
-		files.Image, files.Freeze, err = l.committer.Save(ctx, t)
-		return err
-	})
+// withFiles calls use with an image that has the current files of a running or paused sandbox. If use fails, it may be
+// called again; see pause.Service.SaveFor.
+func (l *Lifecycle) withFiles(ctx context.Context, t *task.Task, use func(task.StoredImage) error) error {
+	saved, err := l.whileRunning(ctx, t, func(t *task.Task) error { return l.pauses.SaveFor(ctx, t, use) })
 	if saved != nil {
-		return pause.Files{Image: saved.Spec.Stored}, nil
+		return use(saved.Spec.Stored)
 	}
-	return files, err
-}
-
-// release makes the files of a commit or a fork the last save of their sandbox, and deletes them if nothing uses them. That comes
-// last, because the next save would delete an image that has no other use yet.
-func (l *Lifecycle) release(ctx context.Context, owner string, files pause.Files) {
-	if files.Of != nil {
-		if err := l.pauses.NoteRunning(context.WithoutCancel(ctx), files); err != nil {
-			l.Log.InfoContext(ctx, "a commit or a fork does not count as a save", "task", files.Of.ID, "err", err)
-		}
-	}
-	l.Images.DropUnused(ctx, owner, files.Image.Digest)
+	return err
 }
 
 // whileRunning calls save once a sandbox has started. If a pause or a move has saved the files already, it returns

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ecs/control/sandbox/pause"
-	"ecs/control/store/images"
+	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 )
@@ -42,11 +42,26 @@ func (l *Lifecycle) Fork(ctx context.Context, t *task.Task, q ForkRequest) (copi
 	for i := 0; q.Key != "" && i < q.Count; i++ {
 		keys[i] = fmt.Sprintf("%s/fork-%d", q.Key, i+1)
 	}
-	files, err := l.filesForCopies(ctx, t, keys)
-	if err != nil {
-		return nil, err
+	if earlier := l.earlierCopy(t, keys); earlier != nil {
+		return l.submitCopies(ctx, t, earlier.Spec.Stored, q, keys)
 	}
-	defer l.release(ctx, t.Owner, files)
+	var refusal error
+	err = l.withFiles(ctx, t, func(files task.StoredImage) error {
+		copies, refusal = l.submitCopies(ctx, t, files, q, keys)
+		switch {
+		case len(copies) > 0, errors.Is(refusal, &task.Error{Code: task.CodeUnknown}):
+			return nil // Another try could submit the same copies twice.
+		case l.State.Snapshot().Images().Blob(t.Owner, files.Digest) == nil:
+			return state.ErrLayersMissing
+		}
+		return refusal
+	})
+	return copies, cmp.Or(err, refusal)
+}
+
+// submitCopies submits one copy of a sandbox for each idempotency key, and returns those that were accepted.
+func (l *Lifecycle) submitCopies(ctx context.Context, t *task.Task, files task.StoredImage, q ForkRequest,
+	keys []string) ([]*task.Task, error) {
 	// The copies get the latest allowlist and headers, because the owner may have restricted them during the save and then written secrets.
 	if err := l.State.Sync(ctx); err != nil {
 		return nil, err
@@ -55,7 +70,7 @@ func (l *Lifecycle) Fork(ctx context.Context, t *task.Task, q ForkRequest) (copi
 		t = new(*t)
 		t.Spec.AllowHosts, t.Spec.HeaderRules = now.Spec.AllowHosts, now.Spec.HeaderRules
 	}
-	work, err := l.Admission.ForkOf(t, files.Image, q.DeadlineIn)
+	work, err := l.Admission.ForkOf(t, files, q.DeadlineIn)
 	if err != nil {
 		return nil, err
 	}
@@ -81,16 +96,14 @@ func (l *Lifecycle) Fork(ctx context.Context, t *task.Task, q ForkRequest) (copi
 	return slices.DeleteFunc(copies, func(t *task.Task) bool { return t == nil }), err
 }
 
-// filesForCopies saves the files of a sandbox, unless an earlier try of the same request has done so.
-func (l *Lifecycle) filesForCopies(ctx context.Context, t *task.Task, keys []string) (files pause.Files, err error) {
+// earlierCopy returns a copy that an earlier try of the same request has submitted, and that still has the files of
+// that try as its image. It returns nil if there is none.
+func (l *Lifecycle) earlierCopy(t *task.Task, keys []string) *task.Task {
 	for _, key := range keys {
-		if earlier := l.State.Snapshot().ByKey(t.Owner, key); earlier != nil && earlier.ForkOf == t.ID && !earlier.Ending() && !earlier.OutlivedContainer() {
-			return pause.Files{Image: earlier.Spec.Stored}, nil
+		earlier := l.State.Snapshot().ByKey(t.Owner, key)
+		if earlier != nil && earlier.ForkOf == t.ID && !earlier.Ending() && !earlier.OutlivedContainer() {
+			return earlier
 		}
 	}
-	err = images.Retry(func() error {
-		files, err = l.files(ctx, t.ID)
-		return err
-	})
-	return files, err
+	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"ecs/control/sandbox/pause"
 	"ecs/control/sandbox/tunnel"
 	"ecs/control/state"
-	"ecs/control/store/images"
 	"ecs/control/view"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -18,9 +17,8 @@ import (
 // Lifecycle pauses, resumes, moves, commits and forks sandboxes. Each method acts on the current version of its task.
 type Lifecycle struct {
 	*Config
-	dialer    *tunnel.Dialer
-	pauses    *pause.Service
-	committer *images.Committer
+	dialer *tunnel.Dialer
+	pauses *pause.Service
 }
 
 // Pause pauses an idle task, and returns it when that is done. A sandbox that waits for a node after a resume or a move

@@ -59,7 +59,7 @@ func New(cfg Config) *Service {
 	s := &Service{Network: &Network{&cfg}}
 	s.Pauses = &pause.Service{State: cfg.State, Change: cfg.Change, Committer: committer, Agents: cfg.Saves, Log: cfg.Log}
 	s.Dialer = tunnel.NewDialer(cfg.State, cfg.Agents, cfg.Limits, cfg.Log)
-	s.Lifecycle = &Lifecycle{Config: &cfg, dialer: s.Dialer, pauses: s.Pauses, committer: committer}
+	s.Lifecycle = &Lifecycle{Config: &cfg, dialer: s.Dialer, pauses: s.Pauses}
 	s.Dialer.Resume, s.Dialer.AskStart = s.Lifecycle.Resume, templates.AskStart
 	s.Launcher = &Launcher{Config: &cfg, dialer: s.Dialer, lifecycle: s.Lifecycle}
 	s.Ports = tunnel.NewPool(s.Dialer)

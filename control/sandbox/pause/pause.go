@@ -63,10 +63,7 @@ func (s *Service) Pause(ctx context.Context, t *task.Task, cause task.PauseCause
 func (s *Service) pauseUnused(ctx context.Context, t *task.Task, cause task.PauseCause, unusedFor time.Duration) (*task.Task, error) {
 	attempt, began := t.Live().AttemptID(t.ID), time.Now()
 	log := s.Log.With("task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "cause", cause)
-	err := s.Committer.Images.Ready()
-	if err == nil {
-		err = images.Retry(func() error { return s.suspend(ctx, t, cause, unusedFor) })
-	}
+	err := s.suspend(ctx, t, cause, unusedFor)
 	var patience time.Duration
 	switch {
 	case err == nil:
@@ -97,27 +94,24 @@ func (s *Service) noteError(ctx context.Context, t *task.Task, reason string) {
 
 // suspend returns nil if the agent has agreed to end the attempt.
 func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCause, unusedFor time.Duration) error {
-	ctx, thaw := context.WithCancel(ctx)
-	defer thaw()
-	began := time.Now() // if the pause breaks off, the sandbox may write again before the log has the save
-	frozen, err := s.Agents.Suspend(ctx, t, s.Committer.Since(t), unusedFor)
-	if err != nil {
-		return err
-	}
-	image, err := s.Committer.Store(ctx, t, frozen)
-	if err != nil {
-		return err
-	}
-	saved := state.NoteSaved{AttemptID: t.Live().AttemptID(t.ID), Digest: image.Digest, Cause: cause, Freeze: frozen.Freeze(), At: began}
-	if err := s.Change(ctx, saved, "record the saved files of task "+string(t.ID)); err != nil {
-		thaw()
-		s.Committer.Images.DropUnused(ctx, t.Owner, image.Digest)
-		return err
-	}
-	if err = frozen.End(); errors.Is(err, relay.ErrSaveBroken) {
-		return errUnreported
-	}
-	return err
+	var frozen relay.Suspension
+	return s.save(ctx, t, saveSteps{
+		fetch: func(ctx context.Context, since images.Since) (_ images.Changes, err error) {
+			frozen, err = s.Agents.Suspend(ctx, t, since, unusedFor)
+			return frozen, err
+		},
+		keep: func(f files) error {
+			f.note.Cause = cause
+			if err := s.record(ctx, f.note); err != nil {
+				return err
+			}
+			err := frozen.End()
+			if errors.Is(err, relay.ErrSaveBroken) {
+				return errUnreported
+			}
+			return err
+		},
+	})
 }
 
 // awaitEnd returns the task when an attempt has ended or the time is over, or nil if the task has been deleted.

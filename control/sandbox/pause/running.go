@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"ecs/control/state"
 	"ecs/control/store/images"
@@ -12,52 +11,71 @@ import (
 	"ecs/internal/task"
 )
 
-// Files are the stored files of a task that has kept running.
-type Files struct {
-	Of     *task.Task // they are from its live attempt
-	Image  task.StoredImage
-	Freeze int64     // see task.Saved
-	At     time.Time // when the agent was asked for them, so that they have every earlier write
+// SaveFor stores the files of a running task for a commit or a fork, and calls use, which gives the image a name or
+// starts tasks from it. SaveFor starts again if use returns state.ErrLayersMissing. The files also become the task's
+// last save, unless use fails: the layers of a refused request must not count against the owner.
+func (s *Service) SaveFor(ctx context.Context, t *task.Task, use func(task.StoredImage) error) error {
+	return s.save(ctx, t, saveSteps{
+		fetch: func(ctx context.Context, since images.Since) (images.Changes, error) {
+			since.OnlyIfChanged = false
+			return s.Agents.Changes(ctx, t, since)
+		},
+		keep: func(f files) error {
+			if err := use(f.image); err != nil {
+				return err
+			}
+			// The save is recorded last, because the next save deletes a recorded image that has no other use.
+			if err := s.recordRunning(context.WithoutCancel(ctx), t, f); err != nil {
+				s.Log.InfoContext(ctx, "a commit or a fork does not count as a save", "task", t.ID, "err", err)
+			}
+			return nil
+		},
+	})
 }
 
-// NoteRunning makes files the last save of their task, unless it has a program or the log version is too old. The error
-// has task.CodeStale if the attempt has ended or has a newer save. The next save deletes the image unless something else uses it.
-func (s *Service) NoteRunning(ctx context.Context, f Files) error {
-	t := f.Of
-	if !t.Spec.Idle || s.State.Snapshot().LogVersion() < state.LogVersionRunningSaves {
-		return nil
-	}
-	saved := state.NoteSaved{AttemptID: t.Live().AttemptID(t.ID), Digest: f.Image.Digest, Freeze: f.Freeze, At: f.At, Running: true}
-	return s.Change(ctx, saved, "record the saved files of task "+string(t.ID))
-}
-
-// saveChanges saves a running sandbox. It writes nothing to the log if the files are those of the last save.
+// saveChanges makes a periodic save. It writes nothing to the log if the files are those of the last save.
 func (s *Service) saveChanges(ctx context.Context, t *task.Task) error {
-	if err := s.Committer.Images.Ready(); err != nil {
-		return err
-	}
-	if n := s.State.Snapshot().Node(t.Live().Node); n == nil || n.Attributes[task.AttributeSaveChanges] != "true" {
-		return &task.Error{Code: task.CodeCannotCommit, Message: "periodic saves need an agent of the current version that runs as root"}
-	}
-	if err := spareQuota(s.State.Snapshot(), t); err != nil {
-		return err
-	}
-	save, began := s.Committer.SaveRunning, time.Now()
-	if t.Saved == nil && t.Spec.Stored.Saved { // a fork needs a save even without changes, because nothing else may have its files
-		save = s.Committer.Save
-	}
-	image, freeze, err := save(ctx, t)
+	err := s.save(ctx, t, saveSteps{
+		fetch: func(ctx context.Context, since images.Since) (images.Changes, error) {
+			if err := permitPeriodic(s.State.Snapshot(), t); err != nil {
+				return nil, err
+			}
+			// A fork needs a save even without changes, because nothing else may have its files.
+			if t.Saved == nil && t.Spec.Stored.Saved {
+				since.OnlyIfChanged = false
+			}
+			return s.Agents.Changes(ctx, t, since)
+		},
+		keep: func(f files) error {
+			if err := spareQuota(s.State.Snapshot(), t); err != nil { // The size of a save is known only now.
+				return err
+			}
+			return s.recordRunning(ctx, t, f)
+		},
+	})
 	if errors.Is(err, images.ErrUnchanged) {
 		return nil
 	}
-	if err != nil {
-		return err
+	return err
+}
+
+// recordRunning makes files the last save of a task that keeps running. It does nothing if the task has a program or
+// the log version is too old.
+func (s *Service) recordRunning(ctx context.Context, t *task.Task, f files) error {
+	if !t.Spec.Idle || s.State.Snapshot().LogVersion() < state.LogVersionRunningSaves {
+		return nil
 	}
-	defer s.Committer.Images.DropUnused(ctx, t.Owner, image.Digest)
-	if err := spareQuota(s.State.Snapshot(), t); err != nil { // the size of a save is known only now
-		return err
+	f.note.Running = true
+	return s.record(ctx, f.note)
+}
+
+// permitPeriodic returns an error if a sandbox's agent or its owner's quota rules out a periodic save.
+func permitPeriodic(sn *state.Snapshot, t *task.Task) error {
+	if n := sn.Node(t.Live().Node); n == nil || n.Attributes[task.AttributeSaveChanges] != "true" {
+		return &task.Error{Code: task.CodeCannotCommit,
+			Message: "periodic saves need an agent of the current version that runs as root"}
 	}
-	return s.NoteRunning(ctx, Files{Of: t, Image: image, Freeze: freeze, At: began})
+	return spareQuota(sn, t)
 }
 
 // spareQuota refuses a periodic save while less than a quarter of the owner's stored bytes is free. Such saves are often a

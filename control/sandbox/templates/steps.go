@@ -174,7 +174,7 @@ func (w *work) save(ctx context.Context, script string) (digest string, err erro
 		t.Spec.Env = slices.Concat(w.env, sandbox.OnStart(script).Env)
 	}
 	err = images.Retry(func() error {
-		stored, _, err := w.committer.Save(ctx, &t)
+		stored, err := w.committer.Save(ctx, &t)
 		digest = stored.Digest
 		return err
 	})

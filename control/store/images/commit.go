@@ -92,27 +92,17 @@ func (c *Committer) Since(t *task.Task) Since {
 	return since
 }
 
-// SaveRunning is like Save, but may return ErrUnchanged. It has then stored nothing, and has not frozen the task.
-func (c *Committer) SaveRunning(ctx context.Context, t *task.Task) (image task.StoredImage, freeze int64, err error) {
-	return c.save(ctx, t, c.Since(t))
-}
-
-// Save fetches the changes of a running task, and calls Store. freeze is the number for task.Saved, or 0 if the agent is too old to give one.
-func (c *Committer) Save(ctx context.Context, t *task.Task) (image task.StoredImage, freeze int64, err error) {
-	since := c.Since(t)
-	since.OnlyIfChanged = false
-	return c.save(ctx, t, since)
-}
-
-func (c *Committer) save(ctx context.Context, t *task.Task, since Since) (image task.StoredImage, freeze int64, err error) {
+// Save fetches the changes of a running task, and calls Store. It records no save, unlike package pause.
+func (c *Committer) Save(ctx context.Context, t *task.Task) (task.StoredImage, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	since := c.Since(t)
+	since.OnlyIfChanged = false
 	changes, err := c.Agents.Changes(ctx, t, since)
 	if err != nil {
-		return image, 0, err
+		return task.StoredImage{}, err
 	}
-	image, err = c.Store(ctx, t, changes)
-	return image, changes.Freeze(), err
+	return c.Store(ctx, t, changes)
 }
 
 // Store stores the files of a running task as an image of its owner. The image expires unless it is given a name or a task uses it. It does
