@@ -37,8 +37,13 @@ type Backup struct {
 	From, To uint64
 	Complete bool
 	Bytes    int64 // in the object store
-	// Missing says that a complete backup was not found in the store. It keeps its layers, because it may return.
+	// Missing says that the store lacks a complete backup, or has a damaged one. The backup keeps its layers, because
+	// an operator may put it back.
 	Missing bool
+	// Checksum is the SHA-256 of what the store has of the backup, in hexadecimal. It is empty if it is not known yet.
+	Checksum string
+	// ResultsReleased says that deleted results no longer stay in the store for this backup, because the store was full.
+	ResultsReleased bool
 }
 
 // Usable reports whether the backup can be restored.
@@ -54,6 +59,8 @@ type Backups struct {
 	Failure string
 	// HeldBytes is the size of the layers that stay in the store only for backups.
 	HeldBytes int64
+	// HeldResults is how many folders of deleted tasks and batches stay in the store only for backups.
+	HeldResults int
 }
 
 // Backups returns the records of the cluster's backups.
@@ -69,8 +76,8 @@ func (x Backups) Newest(kind BackupKind) (_ Backup, found bool) {
 	return Backup{}, false
 }
 
-// MissingBackups returns how many backups have vanished from the store. It leaves out those from before a restore, which the
-// earlier cluster may have removed in order.
+// MissingBackups returns how many backups are missing or damaged in the store. It leaves out those from before a
+// restore, which the earlier cluster may have removed in order.
 func (sn *Snapshot) MissingBackups() (n int) {
 	for _, b := range sn.backups.All {
 		if b.Missing && b.To >= sn.recoveredAt {
@@ -103,19 +110,23 @@ type BeginBackup struct {
 	Key  string
 }
 
-// AdvanceBackup records the index of the state that a backup has, and whether the backup is complete. After that it changes only Missing.
+// AdvanceBackup records the index of the state that a backup has, and whether the backup is complete. After that it
+// changes only Missing, and a Checksum that is still empty.
 type AdvanceBackup struct {
 	ID       string
 	Index    uint64
 	Complete bool
 	Bytes    int64
 	Missing  bool
+	Checksum string
 }
 
 // ForgetBackups removes records, and gives up the objects that only they have needed.
 type ForgetBackups struct {
 	IDs     []string
 	Failure string // replaces Backups.Failure, unless it is empty
+	// ReleaseResults sets Backup.ResultsReleased in the remaining records.
+	ReleaseResults bool
 }
 
 func (cmd BeginBackup) apply(c *change) Outcome {
@@ -142,6 +153,9 @@ func (cmd AdvanceBackup) apply(c *change) Outcome {
 	}
 	c.backups.All = slices.Clone(c.backups.All)
 	b := &c.backups.All[i]
+	if c.logVersion >= LogVersionFullStore {
+		b.Checksum = cmp.Or(b.Checksum, cmd.Checksum)
+	}
 	if b.Complete {
 		b.Missing = cmd.Missing
 		return Outcome{}
@@ -162,6 +176,9 @@ func (cmd ForgetBackups) apply(c *change) Outcome {
 	}
 	var kept []Backup
 	for _, b := range c.backups.All {
+		if cmd.ReleaseResults && c.logVersion >= LogVersionFullStore {
+			b.ResultsReleased = true
+		}
 		if !slices.Contains(cmd.IDs, b.ID) {
 			kept = append(kept, b)
 		} else if b.Kind == BackupInStore {

@@ -109,6 +109,40 @@ func TestOnlyTheNewestBackupInTheStoreHoldsResults(t *testing.T) {
 	}
 }
 
+func TestBackupsReleaseResultsButNoLayers(t *testing.T) {
+	w := imageWorld(t)
+	w.register("n1")
+	for _, id := range []task.ID{"first", "second", "third"} {
+		result := task.Result{Outcome: task.Exited, Stdout: task.Stream{Kept: 1, Stored: "stdout-a"}}
+		w.must(state.Finish{AttemptID: w.live(id, "n1"), Result: result})
+	}
+	w.all(pushOf(w, "ann", "ecs.internal/app:1", "a")...)
+	w.backUp("complete", state.BackupInStore)
+	w.must(state.BeginBackup{ID: "stalled", Kind: state.BackupInStore})
+	w.must(state.RemoveImage{Owner: "ann", Name: "ecs.internal/app:1"})
+	w.must(state.Forget{Tasks: []task.ID{"first"}})
+	w.must(state.ForgetBackups{ReleaseResults: true})
+	if got := w.sn().Forgotten(); !slices.Equal(got, []task.ID{"first"}) || w.sn().Backups().HeldBytes == 0 {
+		t.Fatalf("got %q to delete, want the result and no layer", got)
+	}
+	restored := state.NewStore(state.Limits{})
+	if err := restored.Restore(bytes.NewReader(written(t, w.sn()))); err != nil {
+		t.Fatal(err)
+	}
+	if got := restored.Snapshot().Backups(); !got.All[0].ResultsReleased || got.HeldResults != 0 {
+		t.Errorf("got %+v from a snapshot", got)
+	}
+	w.must(state.Forget{Tasks: []task.ID{"second"}})
+	if w.sn().HeldResultsOf("second") {
+		t.Error("a result that is deleted after the release is held")
+	}
+	w.backUp("next", state.BackupInStore)
+	w.must(state.Forget{Tasks: []task.ID{"third"}})
+	if !w.sn().HeldResultsOf("third") || w.sn().Backups().HeldResults != 1 {
+		t.Error("the next backup does not hold its results")
+	}
+}
+
 func TestRecordsOfBackupsToFilesAreLimited(t *testing.T) {
 	w := imageWorld(t)
 	w.backUp("stored", state.BackupInStore)

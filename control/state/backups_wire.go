@@ -15,9 +15,11 @@ func backupsToWire(c Command, m *ecsv1.Command) {
 	case BeginBackup:
 		m.Kind = &ecsv1.Command_BeginBackup{BeginBackup: &ecsv1.Backup{Id: c.ID, Kind: uint32(c.Kind), Key: c.Key}}
 	case AdvanceBackup:
-		m.Kind = &ecsv1.Command_AdvanceBackup{AdvanceBackup: &ecsv1.Backup{Id: c.ID, To: c.Index, Complete: c.Complete, Bytes: c.Bytes, Missing: c.Missing}}
+		m.Kind = &ecsv1.Command_AdvanceBackup{AdvanceBackup: &ecsv1.Backup{Id: c.ID, To: c.Index, Complete: c.Complete,
+			Bytes: c.Bytes, Missing: c.Missing, Checksum: c.Checksum}}
 	case ForgetBackups:
-		m.Kind = &ecsv1.Command_ForgetBackups{ForgetBackups: &ecsv1.ForgetBackups{Ids: c.IDs, Failure: c.Failure}}
+		m.Kind = &ecsv1.Command_ForgetBackups{ForgetBackups: &ecsv1.ForgetBackups{Ids: c.IDs, Failure: c.Failure,
+			ReleaseResults: c.ReleaseResults}}
 	}
 }
 
@@ -29,16 +31,19 @@ func backupsFromWire(m *ecsv1.Command) Command {
 		return BeginBackup{ID: b.ID, Kind: b.Kind, Key: b.Key}
 	case *ecsv1.Command_AdvanceBackup:
 		b := toBackup(k.AdvanceBackup)
-		return AdvanceBackup{ID: b.ID, Index: b.To, Missing: b.Missing, Complete: b.Complete, Bytes: b.Bytes}
+		return AdvanceBackup{ID: b.ID, Index: b.To, Missing: b.Missing, Complete: b.Complete, Bytes: b.Bytes,
+			Checksum: b.Checksum}
 	case *ecsv1.Command_ForgetBackups:
-		return ForgetBackups{IDs: k.ForgetBackups.GetIds(), Failure: k.ForgetBackups.GetFailure()}
+		return ForgetBackups{IDs: k.ForgetBackups.GetIds(), Failure: k.ForgetBackups.GetFailure(),
+			ReleaseResults: k.ForgetBackups.GetReleaseResults()}
 	}
 	return nil
 }
 
 func toBackup(m *ecsv1.Backup) Backup {
 	return Backup{ID: m.GetId(), Kind: BackupKind(m.GetKind()), At: wire.ToTime(m.GetAt()), Key: m.GetKey(),
-		From: m.GetFrom(), To: m.GetTo(), Complete: m.GetComplete(), Bytes: m.GetBytes(), Missing: m.GetMissing()}
+		From: m.GetFrom(), To: m.GetTo(), Complete: m.GetComplete(), Bytes: m.GetBytes(), Missing: m.GetMissing(),
+		Checksum: m.GetChecksum(), ResultsReleased: m.GetResultsReleased()}
 }
 
 // backupRecords returns the backups, and then the held folders.
@@ -46,7 +51,8 @@ func (sn *Snapshot) backupRecords() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
 		for _, b := range sn.backups.All {
 			m := &ecsv1.Backup{Id: b.ID, Kind: uint32(b.Kind), At: wire.FromTime(b.At), Key: b.Key, From: b.From, To: b.To,
-				Missing: b.Missing, Complete: b.Complete, Bytes: b.Bytes}
+				Missing: b.Missing, Complete: b.Complete, Bytes: b.Bytes, Checksum: b.Checksum,
+				ResultsReleased: b.ResultsReleased}
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Backup{Backup: m}}) {
 				return
 			}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"strings"
 
 	"ecs/internal/task"
 )
@@ -13,7 +14,8 @@ const heldRecordBytes = 128
 //
 // Every backup holds its layers. Only the newest backup in the store holds the results and files of tasks and batches,
 // because those are short-lived and can be large. A backup holds only what existed at one moment, which
-// each owner's ceiling limits. What is created and deleted between two backups is never held.
+// each owner's ceiling limits. What is created and deleted between two backups is never held. If the store is full,
+// the backups release the results; see ForgetBackups.
 type heldFolder struct {
 	id task.ID // as in Snapshot.Forgotten
 	// The states with an index from added on and below removed have its record.
@@ -47,13 +49,22 @@ func (sn *Snapshot) HeldLayers() iter.Seq2[task.ID, int64] {
 	}
 }
 
+// HeldResultsOf reports whether results or files of a deleted task or batch stay in the store for a backup.
+func (sn *Snapshot) HeldResultsOf(id task.ID) (held bool) {
+	sn.held.Ascend(heldFolder{id: id}, func(f heldFolder) bool {
+		held = strings.HasPrefix(string(f.id), string(id)) // the IDs of a batch's items begin with the batch's ID
+		return false
+	})
+	return held
+}
+
 // need reports whether one of the backups needs a folder.
 func (x Backups) need(f heldFolder) bool {
 	replaced := false // by a newer backup in the store
 	for i := len(x.All) - 1; i >= 0; i-- {
 		b := &x.All[i]
 		holdsResults := b.Kind == BackupInStore && !replaced || b.Kind == BackupsUnknown && b.Key != ""
-		if (f.layer || holdsResults) && f.added <= b.To && b.From < f.removed {
+		if (f.layer || holdsResults && !b.ResultsReleased) && f.added <= b.To && b.From < f.removed {
 			return true
 		}
 		replaced = replaced || b.Kind == BackupInStore && b.Usable()
@@ -98,5 +109,7 @@ func (c *change) countHeld(f heldFolder, sign int64) {
 	if f.layer {
 		c.backups.HeldBytes += sign * f.bytes
 		c.images.countMemory(f.owner, sign*heldRecordBytes)
+	} else {
+		c.backups.HeldResults += int(sign)
 	}
 }

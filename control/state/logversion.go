@@ -110,6 +110,9 @@ const LogVersionDiskCeiling = 9
 // LogVersionOutages is the first log version with task.Attempt.SourceFailed and Expire.Outage.
 const LogVersionOutages = 10
 
+// LogVersionFullStore is the first log version with Backup.Checksum and Backup.ResultsReleased.
+const LogVersionFullStore = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {
@@ -184,6 +187,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if forget := m.GetForget(); forget != nil && inUse < LogVersionUsage {
 		forget.Early = false
+	}
+	if backup := m.GetAdvanceBackup(); backup != nil && inUse < LogVersionFullStore {
+		backup.Checksum = ""
 	}
 	if expire := m.GetExpire(); expire != nil && inUse < LogVersionOutages {
 		expire.Outage = ""

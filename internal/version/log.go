@@ -29,7 +29,8 @@ package version
 //	   saves of running sandboxes, and rollbacks; the links to a task's ports can be revoked;
 //	   stored secrets, rules that add headers, and secrets of single items; batches with a name, with
 //	   the columns of their table or without items; schedules (release 1.4.0)
-//	10 tasks wait for an outage of their image's source; a node that is undrained is no longer set aside
+//	10 tasks wait for an outage of their image's source; a node that is undrained is no longer set aside;
+//	   backups have checksums, and release deleted results if the store is full
 //
 // Those up to 9 are released, and so cannot change. A new stored field, a new command or another effect
 // of an entry needs a number that is not released. The one in log_next.go is always one higher.

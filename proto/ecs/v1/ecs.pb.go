@@ -16222,18 +16222,21 @@ func (x *Blob) GetAdded() uint64 {
 
 // Backup is the record of a backup; see state.Backup. Since log version 9.
 type Backup struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Kind          uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	At            int64                  `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
-	Key           string                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	From          uint64                 `protobuf:"varint,5,opt,name=from,proto3" json:"from,omitempty"`
-	To            uint64                 `protobuf:"varint,6,opt,name=to,proto3" json:"to,omitempty"`
-	Complete      bool                   `protobuf:"varint,7,opt,name=complete,proto3" json:"complete,omitempty"`
-	Bytes         int64                  `protobuf:"varint,8,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Missing       bool                   `protobuf:"varint,9,opt,name=missing,proto3" json:"missing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kind     uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	At       int64                  `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
+	Key      string                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	From     uint64                 `protobuf:"varint,5,opt,name=from,proto3" json:"from,omitempty"`
+	To       uint64                 `protobuf:"varint,6,opt,name=to,proto3" json:"to,omitempty"`
+	Complete bool                   `protobuf:"varint,7,opt,name=complete,proto3" json:"complete,omitempty"`
+	Bytes    int64                  `protobuf:"varint,8,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Missing  bool                   `protobuf:"varint,9,opt,name=missing,proto3" json:"missing,omitempty"`
+	// Since log version 10.
+	Checksum        string `protobuf:"bytes,10,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	ResultsReleased bool   `protobuf:"varint,11,opt,name=results_released,json=resultsReleased,proto3" json:"results_released,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Backup) Reset() {
@@ -16329,12 +16332,27 @@ func (x *Backup) GetMissing() bool {
 	return false
 }
 
+func (x *Backup) GetChecksum() string {
+	if x != nil {
+		return x.Checksum
+	}
+	return ""
+}
+
+func (x *Backup) GetResultsReleased() bool {
+	if x != nil {
+		return x.ResultsReleased
+	}
+	return false
+}
+
 type ForgetBackups struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Ids            []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	Failure        string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
+	ReleaseResults bool                   `protobuf:"varint,3,opt,name=release_results,json=releaseResults,proto3" json:"release_results,omitempty"` // since log version 10
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ForgetBackups) Reset() {
@@ -16379,6 +16397,13 @@ func (x *ForgetBackups) GetFailure() string {
 		return x.Failure
 	}
 	return ""
+}
+
+func (x *ForgetBackups) GetReleaseResults() bool {
+	if x != nil {
+		return x.ReleaseResults
+	}
+	return false
 }
 
 // HeldFolder is a folder in the object store that stays only for backups. Since log version 9.
@@ -19364,7 +19389,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04lost\x18\v \x01(\bR\x04lost\x12\x1b\n" +
 	"\ttar_bytes\x18\f \x01(\x03R\btarBytes\x12\x18\n" +
 	"\achanges\x18\r \x01(\bR\achanges\x12\x14\n" +
-	"\x05added\x18\x0e \x01(\x04R\x05added\"\xbe\x01\n" +
+	"\x05added\x18\x0e \x01(\x04R\x05added\"\x85\x02\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x0e\n" +
@@ -19374,10 +19399,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x02to\x18\x06 \x01(\x04R\x02to\x12\x1a\n" +
 	"\bcomplete\x18\a \x01(\bR\bcomplete\x12\x14\n" +
 	"\x05bytes\x18\b \x01(\x03R\x05bytes\x12\x18\n" +
-	"\amissing\x18\t \x01(\bR\amissing\";\n" +
+	"\amissing\x18\t \x01(\bR\amissing\x12\x1a\n" +
+	"\bchecksum\x18\n" +
+	" \x01(\tR\bchecksum\x12)\n" +
+	"\x10results_released\x18\v \x01(\bR\x0fresultsReleased\"d\n" +
 	"\rForgetBackups\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12\x18\n" +
-	"\afailure\x18\x02 \x01(\tR\afailure\"\x8e\x01\n" +
+	"\afailure\x18\x02 \x01(\tR\afailure\x12'\n" +
+	"\x0frelease_results\x18\x03 \x01(\bR\x0ereleaseResults\"\x8e\x01\n" +
 	"\n" +
 	"HeldFolder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
