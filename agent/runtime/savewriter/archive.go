@@ -5,9 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +12,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/tarfile"
+	"ecs/internal/tarfile/sparse"
 )
 
 const (
@@ -27,8 +25,9 @@ const (
 
 // archive writes entries to a tar.
 type archive struct {
-	from Source
-	out  *tar.Writer
+	from   Source
+	out    *sparse.Writer
+	opener *opener
 	// buffer is scratch space for reading files. It has at least maxXattrs bytes, because extended attributes are read
 	// into it too.
 	buffer []byte
@@ -41,7 +40,7 @@ type archive struct {
 	size total
 }
 
-func (a *archive) add(ctx context.Context, e *entry) error {
+func (a *archive) add(ctx context.Context, e *entry) (err error) {
 	h := &tar.Header{
 		// PAX is the only tar format that keeps fractions of a second. Build tools need them to compare file times.
 		Format:   tar.FormatPAX,
@@ -53,9 +52,17 @@ func (a *archive) add(ctx context.Context, e *entry) error {
 	if e.kind() != 0 {
 		h.Uid, h.Gid = a.from.UIDs.inside(e.stat.Uid), a.from.GIDs.inside(e.stat.Gid)
 	}
-	switch e.kind() {
-	case unix.S_IFREG, unix.S_IFDIR:
+	h.Linkname, err = a.firstName(e)
+	switch {
+	case err != nil:
+		return err
+	case e.isRegular(), e.isDir():
 		return a.addOpened(ctx, e, h)
+	case h.Linkname != "":
+		h.Typeflag = tar.TypeLink
+		return a.writeHeader(e, h, nil, 0)
+	}
+	switch e.kind() {
 	case unix.S_IFIFO:
 		h.Typeflag = tar.TypeFifo
 	case unix.S_IFCHR, unix.S_IFBLK:
@@ -72,66 +79,50 @@ func (a *archive) add(ctx context.Context, e *entry) error {
 		}
 		h.Typeflag, h.Linkname = tar.TypeSymlink, string(a.buffer[:n])
 	}
-	return a.writeHeader(e, h, 0)
+	return a.writeHeader(e, h, nil, 0)
 }
 
-func (a *archive) writeHeader(e *entry, h *tar.Header, xattrBytes int) error {
-	if err := a.size.add(e, max(h.Size, int64(xattrBytes))); err != nil {
+// writeHeader begins an entry. data lists the extents whose bytes will follow.
+func (a *archive) writeHeader(e *entry, h *tar.Header, data sparse.Map, xattrBytes int) error {
+	if err := a.size.addBytes(e, max(data.OnDisk(), int64(xattrBytes))); err != nil {
 		return err
 	}
 	if a.from.OnDisk != nil {
 		*a.from.OnDisk += a.disk.Add("/"+e.path, h.Size)
 	}
-	return a.out.WriteHeader(h)
-}
-
-// open opens a directory or a regular file for reading.
-func (e *entry) open() (*os.File, error) {
-	// Reopen e.handle instead of opening the path, because a program in the container may have put a device at that
-	// path by now. Without O_NONBLOCK, the call would wait for any program that holds a file lease (F_SETLEASE).
-	const flags = unix.O_RDONLY | unix.O_NOATIME | unix.O_NONBLOCK | unix.O_CLOEXEC
-	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), flags, 0)
-	if err != nil {
-		return nil, unreadable(e.path, err)
-	}
-	return os.NewFile(uintptr(fd), "the file"), nil
+	return a.out.WriteFileHeader(h, data)
 }
 
 // addOpened opens a directory or a regular file, and writes it to the archive with its extended attributes.
 func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error {
-	f, err := e.open()
+	f, err := a.opener.open(ctx, e)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	h.Linkname, err = a.firstName(e)
+	var data sparse.Map
 	switch {
-	case err != nil:
-		return err
 	case h.Linkname != "":
 		h.Typeflag = tar.TypeLink
 	case e.isRegular():
 		h.Size = e.stat.Size
+		data, err = findData(ctx, f, e)
 	default:
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
+	}
+	if err != nil {
+		return err
 	}
 	// A hard link's header must repeat the file's extended attributes, which include its capabilities. A container
 	// engine calls chown on each link that it unpacks, and chown clears the file's capabilities.
 	xattrBytes, err := a.addXattrs(int(f.Fd()), e, h)
 	if err == nil {
-		err = a.writeHeader(e, h, xattrBytes)
+		err = a.writeHeader(e, h, data, xattrBytes)
 	}
-	for left := h.Size; left > 0 && err == nil; left -= int64(len(a.buffer)) {
-		piece := a.buffer[:min(left, int64(len(a.buffer)))]
-		if _, err := io.ReadFull(f, piece); err != nil {
-			return unreadable(e.path, err)
-		}
-		_, err = a.out.Write(piece)
-		if err == nil {
-			err = context.Cause(ctx)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	return copyData(ctx, a.out, f, e, data, a.buffer)
 }
 
 // addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.

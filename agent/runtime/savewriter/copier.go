@@ -1,7 +1,6 @@
 package savewriter
 
 import (
-	"archive/tar"
 	"bufio"
 	"context"
 	"errors"
@@ -10,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
+	"ecs/internal/tarfile/sparse"
 )
 
 // endOfTar is the number of zero bytes at the end of a tar.
@@ -68,7 +68,7 @@ func (c *copier) remainingWork(items []item) (bytes int64) {
 // mapping may not alter the metadata. So while the container runs, keep skips the files that may be mapped.
 func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
-	defer r.finder.close()
+	defer r.close()
 	out := bufio.NewWriterSize(c, copyAtOnce)
 	defer out.Flush() // The error can be ignored, because a failed write sets c.full.
 	for _, i := range items {
@@ -93,7 +93,7 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 // read from there. Any other item is read from the container, which must then be frozen.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
-	defer r.finder.close()
+	defer r.close()
 	for _, i := range items {
 		if c.has(i) {
 			err = c.replay(to, c.spooled[i])
@@ -125,7 +125,13 @@ type itemReader struct {
 }
 
 func (c *copier) reader(from Source, frozen bool) *itemReader {
-	return &itemReader{archive{from: from, buffer: c.buffer}, finder{root: from.Root}, frozen}
+	a := archive{from: from, opener: newOpener(from, frozen), buffer: c.buffer}
+	return &itemReader{a, finder{root: from.Root}, frozen}
+}
+
+func (r *itemReader) close() {
+	r.finder.close()
+	r.archive.opener.close()
 }
 
 func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error) {
@@ -133,7 +139,7 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 		return context.Cause(ctx)
 	}
 	a := &r.archive
-	a.out = tar.NewWriter(to)
+	a.out = sparse.NewWriter(to)
 	a.firstName = func(*entry) (string, error) { return i.linkTo, nil }
 	if i.Kind == deleted {
 		dir, name := split(i.path)
@@ -144,7 +150,7 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 				if stampOf(&e.stat) != i.Stamp || a.from.Writers.mayChange(e) {
 					return errChanged
 				}
-				a.out = tar.NewWriter(whileUnchanged{to, e.handle, i.Stamp})
+				a.out = sparse.NewWriter(whileUnchanged{to, e.handle, i.Stamp})
 			}
 			return a.add(ctx, e)
 		})

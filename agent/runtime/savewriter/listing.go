@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"strings"
 	"sync"
 	"time"
@@ -69,7 +68,8 @@ func (k kind) isDir() bool { return k >= mergedDir }
 type record struct {
 	// Stamp is a hash that changes whenever the file changes. It is 0 if a change could go unnoticed.
 	Stamp uint64
-	// Size is the file's size in bytes divided by its number of hard links, so that a sum counts each file once.
+	// Size is the size of the file's data in bytes, without holes. It is divided by the number of hard links, so that a
+	// sum counts each file once.
 	Size int64
 	Kind kind
 	// Layer is the index of the saved layer that holds this version of the file. The bottom layer has the index 0.
@@ -124,7 +124,7 @@ func isRecent(s *unix.Stat_t, settled time.Time) bool {
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
 	l := listing{Files: files}
-	w := newWalker(from)
+	w := newWalker(from.withoutAUFS())
 	w.setStatOnly(frozen)
 	settled := fileClock().Add(-from.Writers.Lag)
 	memory := 0
@@ -145,7 +145,7 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 		case e.isDir():
 			r.Kind = mergedDir
 		case e.isRegular():
-			r.Size = e.stat.Size
+			r.Size = e.dataBytes()
 			if e.stat.Nlink > 1 {
 				r.Size /= int64(e.stat.Nlink)
 				r.group = hashOf(e.stat.Dev, e.stat.Ino)
@@ -172,15 +172,17 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 	if err != nil {
 		return l, err
 	}
-	l.stampContent(ctx, from, mapped)
+	l.stampContent(ctx, from, frozen, mapped)
 	return l, context.Cause(ctx)
 }
 
 // stampContent mixes a hash of each given file's content into the file's Stamp, which otherwise covers only metadata.
 // This reveals writes through a memory mapping, which may leave the metadata unchanged.
-func (l listing) stampContent(ctx context.Context, from Source, files map[string]inode) {
+func (l listing) stampContent(ctx context.Context, from Source, frozen bool, files map[string]inode) {
 	finder, sums := finder{root: from.Root}, map[inode]uint64{}
 	defer finder.close()
+	opener := newOpener(from, frozen)
+	defer opener.close()
 	buffer := sync.OnceValue(func() []byte { return make([]byte, copyAtOnce) })
 	for path, inode := range files {
 		if _, done := sums[inode]; !done {
@@ -188,7 +190,7 @@ func (l listing) stampContent(ctx context.Context, from Source, files map[string
 			// The error is ignored here. The sum stays 0, so the file counts as changed, and the later attempt to copy
 			// the file reports the error.
 			_ = finder.with(path, func(e *entry) (err error) {
-				sums[inode], err = contentSum(ctx, e, buffer())
+				sums[inode], err = contentSum(ctx, opener, e, buffer())
 				return err
 			})
 		}
@@ -202,24 +204,26 @@ func (l listing) stampContent(ctx context.Context, from Source, files map[string
 }
 
 // contentSum returns a hash of a regular file's content. The hash is 0 only if there is an error.
-func contentSum(ctx context.Context, e *entry, buffer []byte) (uint64, error) {
-	if !e.isRegular() || e.stat.Size > api.MaxImageBytes {
+func contentSum(ctx context.Context, o *opener, e *entry, buffer []byte) (uint64, error) {
+	if !e.isRegular() {
 		return 0, errChanged
 	}
-	f, err := e.open()
+	f, err := o.open(ctx, e)
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	sum := xxhash.New()
-	content := io.LimitReader(f, e.stat.Size)
-	for err == nil && ctx.Err() == nil {
-		var n int
-		n, err = content.Read(buffer)
-		if err == io.EOF {
-			return sum.Sum64() | 1, nil
-		}
-		_, _ = sum.Write(buffer[:n]) // Writing to a hash never fails.
+	data, err := findData(ctx, f, e)
+	if err != nil {
+		return 0, err
 	}
-	return 0, errors.Join(err, ctx.Err())
+	if data.Bytes() > api.MaxImageBytes {
+		return 0, errChanged
+	}
+	sum := xxhash.New()
+	_ = binary.Write(sum, binary.LittleEndian, data) // Writing to a hash never fails.
+	if err := copyData(ctx, sum, f, e, data, buffer); err != nil {
+		return 0, err
+	}
+	return sum.Sum64() | 1, nil
 }

@@ -51,6 +51,9 @@ func anyHas(dirs []string, name string) bool {
 // argument at is the entry's path in the image.
 func (w unpackedWalker) child(ctx context.Context, at string, dirs, below []string) (err error) {
 	e, name := &entry{path: at}, path.Base(at)
+	if strings.HasPrefix(name, whiteoutPrefix) {
+		return nil // Only metadata, such as that of AUFS, has such a name in an unpacked layer.
+	}
 	if err := checkPath(at, strings.Count(at, "/")+1); err != nil {
 		return err
 	}

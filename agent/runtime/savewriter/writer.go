@@ -1,9 +1,11 @@
 // Package savewriter writes the files of a container as an image layer, in the format of the OCI image specification.
 //
 // The container's files are untrusted. The package follows no symbolic link. It opens only directories and regular
-// files, even if a file is replaced during the save. It uses an overlay's upper directory only to learn the names of
-// the changed files. It reads the files themselves from the mounted overlay. There the kernel resolves renamed
-// directories and metadata-only changes (metacopy).
+// files, even if a file is replaced during the save. It takes the names of the changed files from an overlay's upper
+// directory, but looks them up in the mounted overlay. There the kernel resolves renamed directories and metadata-only
+// changes (metacopy).
+//
+// The holes of a sparse file are neither read nor stored (see package sparse).
 //
 // # The steps of a save
 //
@@ -37,13 +39,14 @@
 package savewriter
 
 import (
-	"archive/tar"
 	"context"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"ecs/agent/runtime"
+	"ecs/internal/tarfile/sparse"
 	"ecs/proto/api"
 )
 
@@ -87,17 +90,28 @@ func (s *Source) Close() {
 	s.Upper.Close()
 }
 
+// withoutAUFS returns a Source that omits the metadata of the AUFS storage driver, which old images have in their root
+// directory. No layer can store these names. Unpacking has turned each into a whiteout, which lacks the first ".wh.",
+// and also into a directory if it had files.
+func (s Source) withoutAUFS() Source {
+	s.Omit = slices.Concat(s.Omit,
+		[]string{".wh..wh.aufs", ".wh..wh.orph", ".wh..wh.plnk", ".wh.aufs", ".wh.orph", ".wh.plnk"})
+	return s
+}
+
 // Write writes the files that the Source describes as an image layer, in tar format. The files must not change during
 // the call. If a file's name or size is not allowed in an image, the error wraps runtime.ErrCannotSave or
 // runtime.ErrTooLarge. Unless from.Unpacked is set, Write checks all names and sizes before it writes anything.
 func Write(ctx context.Context, to io.Writer, from Source) error {
-	a := archive{from: from, out: tar.NewWriter(to), buffer: make([]byte, copyAtOnce), firstName: new(links).note}
+	a := archive{from: from, out: sparse.NewWriter(to), opener: newOpener(from, true), buffer: make([]byte, copyAtOnce),
+		firstName: new(links).note}
+	defer a.opener.close()
 	add := func(e *entry) error { return a.add(ctx, e) }
 	var err error
 	if from.Unpacked != nil {
 		err = unpackedWalker{&from, add}.content(ctx, ".", from.Unpacked, from.Below)
 	} else {
-		w := newWalker(from)
+		w := newWalker(from.withoutAUFS())
 		_, err = scan(ctx, w, func(*entry) error { return nil })
 		if err == nil {
 			err = w.walk(ctx, from.Upper, add)
@@ -113,11 +127,13 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // minEntrySize bytes.
 type total int64
 
-func (t *total) add(e *entry, bytes int64) error {
+// add counts an entry whose content has the given length. It estimates from the metadata how much of that is in holes.
+func (t *total) add(e *entry, length int64) error { return t.addBytes(e, min(length, e.dataBytes())) }
+
+func (t *total) addBytes(e *entry, bytes int64) error {
 	bytes = max(bytes, minEntrySize)
 	if bytes > api.MaxImageBytes-int64(*t) {
-		return fmt.Errorf("%w: they passed the limit of %s at %s. "+
-			"Each file counts with at least %s, and a sparse one with its full length: delete some",
+		return fmt.Errorf("%w: they passed the limit of %s at %s. Each file counts with at least %s: delete some",
 			runtime.ErrTooLarge, api.Size(api.MaxImageBytes), quoted(e.path), api.Size(minEntrySize))
 	}
 	*t += total(bytes)

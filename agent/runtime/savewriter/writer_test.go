@@ -81,11 +81,10 @@ func TestLinksAreNotFollowed(t *testing.T) {
 
 func TestWhatNoImageCanHaveIsRefusedBeforeAnyCopy(t *testing.T) {
 	for script, want := range map[string]error{
-		"touch .wh..wh..opq":                       runtime.ErrCannotSave,
-		`touch "$(printf '.wh.\033[2J')"`:          runtime.ErrCannotSave,
-		"mkdir -p $(seq -s / 257)":                 runtime.ErrCannotSave,
-		"mkdir -p $(seq -s / -f %0250g 16)":        runtime.ErrCannotSave,
-		"truncate -s 16G a b; ln a c; touch empty": runtime.ErrTooLarge,
+		"touch .wh..wh..opq":                runtime.ErrCannotSave,
+		`touch "$(printf '.wh.\033[2J')"`:   runtime.ErrCannotSave,
+		"mkdir -p $(seq -s / 257)":          runtime.ErrCannotSave,
+		"mkdir -p $(seq -s / -f %0250g 16)": runtime.ErrCannotSave,
 	} {
 		_, closed := io.Pipe()
 		closed.Close()

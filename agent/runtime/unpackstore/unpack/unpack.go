@@ -2,7 +2,10 @@
 // verifies and writes the layer in one pass. Writing needs root. Verify checks a layer without writing it.
 //
 // A layer may be malicious. Its files are therefore written by a thread that is confined to the layer's directory with
-// chroot, so that no path or link can lead outside. containerd's archive library does the writing.
+// chroot, so that no path or link can lead outside.
+//
+// The result equals that of Docker Engine, except that holes stay holes and that times before 1970 or after 2262 are
+// kept.
 package unpack
 
 import (
@@ -16,7 +19,6 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -171,7 +173,7 @@ func isNodesFault(err error, dir string) bool {
 	case unix.ENOSPC:
 		// ENOSPC normally means a full disk, which is the node's fault. But Linux also returns it for an extended
 		// attribute that is larger than a block, which is the layer's fault. The free space tells the two apart.
-		if !strings.Contains(err.Error(), "failed to setxattr") {
+		if !errors.Is(err, errAttribute) {
 			return true
 		}
 		var disk unix.Statfs_t

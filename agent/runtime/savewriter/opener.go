@@ -1,0 +1,85 @@
+package savewriter
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/internal/wait"
+)
+
+// leasePoll is the interval at which a file is opened again while a program holds a lease on it.
+const leasePoll = 50 * time.Millisecond
+
+// opener opens the directories and regular files of a Source for reading. An opener must be closed.
+//
+// A program can hold a write lease on a file (F_SETLEASE). Opening such a file sends the program a signal that may end
+// it, and succeeds only after the program has released the lease, which it cannot do while it is frozen. But the lease
+// belongs to the file as the overlay shows it. So the opener prefers the same file in the overlay's upper directory.
+type opener struct {
+	upper finder
+	// metacopy is the extended attribute that marks a file in the upper directory whose content is in a lower layer.
+	metacopy string
+	// frozen is true if the container is frozen. The opener then waits for a lease that it cannot avoid, such as one in
+	// a volume. Linux revokes the lease after 45 s (/proc/sys/fs/lease-break-time).
+	frozen bool
+}
+
+func newOpener(from Source, frozen bool) *opener {
+	return &opener{upper: finder{root: from.Upper}, metacopy: from.markPrefix() + "metacopy", frozen: frozen}
+}
+
+func (o *opener) close() { o.upper.close() }
+
+func (o *opener) open(ctx context.Context, e *entry) (*os.File, error) {
+	if f := o.openUpper(e); f != nil {
+		return f, nil
+	}
+	for {
+		f, err := e.reopen()
+		if !errors.Is(err, unix.EWOULDBLOCK) || !o.frozen {
+			return f, err
+		}
+		if err := wait.Sleep(ctx, leasePoll); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// openUpper opens the file in the upper directory that holds the content of e. It returns nil if there is none.
+func (o *opener) openUpper(e *entry) (f *os.File) {
+	if o.upper.root == nil || !e.isRegular() {
+		return nil
+	}
+	err := o.upper.with(e.path, func(upper *entry) (err error) {
+		// Overlayfs may show another inode number for the file, but shows its ctime.
+		if !upper.isRegular() || upper.stat.Ctim != e.stat.Ctim || upper.stat.Size != e.stat.Size {
+			return errChanged
+		}
+		f, err = upper.reopen()
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	if _, err := unix.Fgetxattr(int(f.Fd()), o.metacopy, nil); err != unix.ENODATA {
+		f.Close()
+		return nil
+	}
+	return f
+}
+
+// reopen opens the file of e.handle. It does not use the path, because a program in the container may have put a device
+// there by now. reopen fails with EWOULDBLOCK if a program holds a write lease on the file.
+func (e *entry) reopen() (*os.File, error) {
+	const flags = unix.O_RDONLY | unix.O_NOATIME | unix.O_NONBLOCK | unix.O_CLOEXEC
+	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), flags, 0)
+	if err != nil {
+		return nil, unreadable(e.path, err)
+	}
+	return os.NewFile(uintptr(fd), "the file"), nil
+}
