@@ -19,6 +19,8 @@ const (
 	minReapInterval = 250 * time.Millisecond
 	// maxReapInterval is the maximum time between two checks.
 	maxReapInterval = 10 * time.Second
+	// outageGap is the time between two checks above which the leader must have stood still, as on a suspended laptop.
+	outageGap = 6 * maxReapInterval
 )
 
 // Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
@@ -29,6 +31,7 @@ const (
 func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func() bool) error {
 	var pauses []backoff
 	var listed time.Time // when pauses was last completed
+	var working uptime
 	s.failures.Restore(s.state.Snapshot().Unfinished(), time.Now())
 	for {
 		sn := s.state.Snapshot()
@@ -39,7 +42,8 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func(
 				return err
 			}
 		}
-		next, err := s.due(ctx, sn, time.Now())
+		now := time.Now()
+		next, err := s.due(ctx, sn, now, working.since(now))
 		if err != nil {
 			return err
 		}
@@ -75,9 +79,22 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func(
 	}
 }
 
+// uptime tracks how long this leader has checked deadlines without a gap. It uses the wall clock, as deadlines do.
+type uptime struct{ began, lastCheck time.Time }
+
+// since records a check, and returns the time of the first check after the last gap.
+func (u *uptime) since(now time.Time) time.Time {
+	now = now.Round(0) // drops the monotonic reading, which stands still during a suspend
+	if now.Sub(u.lastCheck) > outageGap || now.Before(u.began) {
+		u.began = now
+	}
+	u.lastCheck = now
+	return u.began
+}
+
 // due acts on every task whose deadline has passed, and returns the time until the next
-// deadline.
-func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) (time.Duration, error) {
+// deadline. Deadlines before upSince have passed during an outage.
+func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now, upSince time.Time) (time.Duration, error) {
 	next := maxReapInterval
 	var expired, held, late, old, again []task.ID
 	outages := failedstart.View{Memory: s.failures, Snapshot: sn, Now: now}
@@ -120,7 +137,9 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 	propose(len(again), state.Resume{Tasks: again}, "retry tasks after their backoff")
 	propose(len(old), state.Forget{Tasks: old}, "remove finished tasks")
 	for _, id := range late {
-		propose(1, state.Stop{Task: id, Outcome: task.DeadlineExceeded}, "end a task at its deadline")
+		t := sn.Task(id)
+		missed := t.Paused != nil && t.Expires().Before(upSince)
+		propose(1, state.Stop{Task: id, Outcome: task.DeadlineExceeded, Missed: missed}, "end a task at its deadline")
 	}
 	return next, err
 }

@@ -132,8 +132,7 @@ func (cmd PauseWaiting) apply(c *change) Outcome {
 	t := c.task(cmd.Task)
 	if t != nil && t.PausedByRollback() && t.KeepsDeadline() && t.LastAttempt() == cmd.After {
 		next := *t
-		next.Saved = new(*t.Saved)
-		next.Saved.Cause = task.PauseRequested
+		keepPaused(&next)
 		c.put(t, &next)
 		return Outcome{Task: &next}
 	}

@@ -92,6 +92,10 @@ func (cmd Place) apply(c *change) Outcome {
 		if t == nil || n == nil || !c.decisionValid(d, t, n) {
 			continue
 		}
+		if c.missedStart(t) {
+			Stop{Task: t.ID, Outcome: task.DeadlineExceeded}.apply(c) // which pauses it
+			continue
+		}
 		next := c.assigned(t, n)
 		next.Timings.Queued = d.Queued
 		c.put(t, next)
@@ -146,8 +150,15 @@ func (cmd Progress) apply(c *change) Outcome {
 	if t.State == task.Running {
 		return Outcome{Task: t}
 	}
+	if c.missedStart(t) && !t.Spec.PauseAtDeadline {
+		// The sandbox never counts as running, so it returns to its saved files when the container has ended.
+		return Stop{Task: t.ID, Outcome: task.DeadlineExceeded}.apply(c)
+	}
 	c.noteStart(t, cmd.Disproves)
 	next := *t
+	if t.Moving() {
+		c.makeUpTime(&next, t.Saved.At)
+	}
 	next.State = task.Running
 	next.Attempts = slices.Clone(t.Attempts)
 	next.Live().StartedAt = cmd.StartedAt
@@ -219,12 +230,18 @@ func (cmd Stop) apply(c *change) Outcome {
 		return refuse(task.CodeNotFound, "no such task")
 	}
 	// A sandbox that is being stopped at its deadline may return to its last saved files, so it can still be cancelled.
-	overrides := t.Saved != nil && !onlyInsured(t) && t.StopAs == task.DeadlineExceeded && cmd.Outcome == task.Cancelled
+	overrides := t.Saved != nil && t.StopAs == task.DeadlineExceeded && cmd.Outcome == task.Cancelled
+	if overrides && onlyInsured(t) {
+		overrides = false
+		if c.logVersion >= logVersionMissedTime {
+			t = c.forgoSave(t)
+		}
+	}
 	if t.Ending() && !overrides {
 		return Outcome{Task: c.shortenGrace(t, cmd.Grace)} // the first request decides on the outcome
 	}
 	if cmd.Outcome == task.DeadlineExceeded {
-		switch kept := c.outlivesDeadline(t); {
+		switch kept := c.outlivesDeadline(t, cmd.Missed); {
 		case kept != nil:
 			return Outcome{Task: kept, Existed: kept == t}
 		case t.Paused != nil && !t.KeepsDeadline():
@@ -279,7 +296,7 @@ func (cmd Expire) apply(c *change) Outcome {
 		result := task.Result{Outcome: task.QueueExpired, Attempt: t.LastAttempt()}
 		switch {
 		case t.Recovery == task.RecoverySought && t.RunsOnce():
-			result.Outcome, result.Reason = task.NodeLost, task.UnclaimedReason
+			result.Outcome, result.Reason = task.NodeLost, c.unclaimedReason(t)
 		case cmd.Outage != "" && c.logVersion >= LogVersionOutages:
 			result.Outcome, result.Reason = task.ImageUnavailable, cmd.Outage
 		case !cmd.Held && len(t.PassedOn()) > 0:

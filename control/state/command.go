@@ -88,6 +88,9 @@ type Stop struct {
 	// Grace is how long the program may run after its stop signal; see task.Task.StopGrace.
 	// A later Stop can shorten it.
 	Grace time.Duration
+	// Missed means that the time limit passed while no leader was working. A paused sandbox is then kept for its
+	// Timeouts.Paused again.
+	Missed bool
 }
 
 // LoseNode ends a node's epoch, and every attempt on it whose lease is not longer than

@@ -28,6 +28,8 @@ const (
 	logVersionFairQueue     = 8
 	logVersionArgsDropped   = 9
 	logVersionUndrainClears = 10
+	logVersionMissedTime    = 10
+	logVersionLostPrograms  = 10
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task
@@ -181,6 +183,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if stop := m.GetStop(); stop != nil && inUse < logVersionGrace {
 		stop.Grace = 0
+	}
+	if stop := m.GetStop(); stop != nil && inUse < logVersionMissedTime {
+		stop.Missed = false
 	}
 	if t := m.GetSubmit().GetTask(); t != nil && inUse < logVersionCeilings {
 		t.Repository = ""

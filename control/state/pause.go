@@ -19,13 +19,17 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	ended := &t.Attempts[len(t.Attempts)-1]
 	atLimit := t.StopAs == task.DeadlineExceeded || r.Outcome == task.TimedOut
 	inTime := r.Outcome == task.Paused && t.Saved.Cause == task.PauseRequested
-	if t.StopAs == task.Cancelled || atLimit && !inTime && !t.Spec.PauseAtDeadline {
-		return false
-	}
 	// No call reaches a resumed sandbox before the state knows that it runs.
 	untouched := t.State == task.Assigned && t.Saved.Attempt < ended.Number
+	missed := c.missedStop(t, r, untouched)
+	if t.StopAs == task.Cancelled || atLimit && !inTime && !missed && !t.Spec.PauseAtDeadline {
+		return false
+	}
 	if onlyInsured(t) && !untouched && !r.Outcome.Infrastructure() {
 		return false
+	}
+	if missed {
+		t.StopReason = "" // the stop is not what has ended the container
 	}
 	why := cmp.Or(t.StopReason, r.Reason, string(r.Outcome))
 	t.State, t.StopAs, t.StopReason, t.StopGrace = task.Pending, "", "", 0
@@ -37,6 +41,8 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 		ended.Reason = c.afterSave(t)
 	case !untouched:
 		c.rollBack(t, why)
+	case missed:
+		c.pause(t, task.PauseResumeFailed, missedStartReason)
 	case !r.Outcome.Infrastructure() || failedStarts(t) >= resumeTries:
 		c.pause(t, task.PauseResumeFailed, "it could not be resumed: "+why)
 	}
@@ -100,30 +106,43 @@ func failedStarts(t *task.Task) (n int) {
 // pause marks a pending task that no snapshot shares as paused.
 func (c *change) pause(t *task.Task, cause task.PauseCause, reason string) {
 	t.Paused, t.ResumeFor = &task.Pause{Since: c.now, Cause: cause, Reason: reason}, 0
+	if c.outlivesMissedDeadline(t) {
+		keepPaused(t)
+	}
+}
+
+// keepPaused makes a sandbox expire like one that its owner has paused; see task.Task.KeepsDeadline. No snapshot may share t.
+func keepPaused(t *task.Task) {
+	t.Saved = new(*t.Saved)
+	t.Saved.Cause = task.PauseRequested
 }
 
 // pauseWaiting takes a sandbox with saved files out of the queue.
 func (c *change) pauseWaiting(t *task.Task, cause task.PauseCause, reason string) *task.Task {
 	next := *t
 	if cause != task.PauseLost || !onlyInsured(t) { // a resume that was given up must not keep such a sandbox for weeks
-		next.Saved = new(*t.Saved)
-		next.Saved.Cause = task.PauseRequested // see task.Task.KeepsDeadline
+		keepPaused(&next)
 	}
 	c.pause(&next, cause, reason)
 	c.put(t, &next)
 	return &next
 }
 
-// outlivesDeadline returns the task if a Stop for its deadline must not end it, and otherwise nil.
-func (c *change) outlivesDeadline(t *task.Task) *task.Task {
+// outlivesDeadline returns the task if a Stop for its deadline must not end it, and otherwise nil. missed is Stop.Missed.
+func (c *change) outlivesDeadline(t *task.Task, missed bool) *task.Task {
 	switch {
 	case t.Paused != nil && !c.now.Before(t.Expires()):
+		if missed && c.logVersion >= logVersionMissedTime {
+			return c.renewPause(t)
+		}
 	case t.Paused != nil, t.ResumeFor > 0, !t.MovedDeadline.IsZero() && !t.Overdue(c.now):
 		return t // the proposer saw an earlier deadline
 	case t.PausesAtDeadline() && t.PauseError == "":
 		return t
 	case t.Spec.PauseAtDeadline && t.State == task.Pending && t.Saved != nil:
 		return c.pauseWaiting(t, task.PauseDeadline, pausedAtDeadline)
+	case t.State == task.Pending && c.missedStart(t):
+		return c.pauseWaiting(t, task.PauseResumeFailed, missedStartReason)
 	}
 	return nil
 }

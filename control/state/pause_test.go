@@ -139,7 +139,7 @@ func TestSavedFilesOutliveEveryFailure(t *testing.T) {
 }
 
 func TestAMovedSandboxWaitsForANodeUntilItsDeadline(t *testing.T) {
-	for want, edit := range map[string]func(*task.Task){"deadline": pausingAtDeadline, "deadline_exceeded": func(*task.Task) {}} {
+	for want, edit := range map[string]func(*task.Task){"deadline": pausingAtDeadline, "resume_failed": func(*task.Task) {}} {
 		w := imageWorld(t)
 		w.runBox("box", edit)
 		deadline := w.task("box").Deadline()
@@ -174,13 +174,14 @@ func TestAPauseThatWasSavedBeforeTheDeadlineHolds(t *testing.T) {
 	w.wantBox("request")
 }
 
-func TestAFailedMoveDoesNotProlongASandbox(t *testing.T) {
+func TestAFailedMoveKeepsASandboxForItsPausedTimeout(t *testing.T) {
 	w := imageWorld(t)
 	w.runBox("box")
 	w.saveBox("a", task.PauseMove)
 	w.finish(w.place("box", "boxes"), task.ImageUnavailable)
-	w.wantBox("resume_failed")
 	w.stopBoxAfter(time.Hour)
+	w.wantBox("resume_failed")
+	w.stopBoxAfter(task.DefaultPaused)
 	w.wantBox("deadline_exceeded")
 }
 

@@ -91,7 +91,7 @@ func (c *change) attemptsBefore(t *task.Task, number int) []task.Attempt {
 		t = c.endAttempt(t, task.Interrupted, "", task.Usage{})
 	}
 	before := slices.Clone(t.Attempts)
-	if last := len(before) - 1; last >= 0 && (t.Live() != nil || before[last].Reason == task.UnclaimedReason) {
+	if last := len(before) - 1; last >= 0 && (t.Live() != nil || task.IsUnclaimedReason(before[last].Reason)) {
 		before[last].Outcome, before[last].Reason = task.Interrupted, "the cluster was restored or recovered, and has no record of how this attempt ended"
 	}
 	return before
@@ -118,7 +118,7 @@ func (c *change) seekAgain(t *task.Task) *task.Task {
 	next := *t
 	next.Recovery = task.RecoverySought
 	c.put(t, &next)
-	return c.loseAttempt(&next, task.UnclaimedReason)
+	return c.loseAttempt(&next, c.unclaimedReason(t))
 }
 
 // lossReason returns the reason for the loss of a live attempt. That is the usual one, unless a recovery has made the
@@ -126,9 +126,18 @@ func (c *change) seekAgain(t *task.Task) *task.Task {
 func (c *change) lossReason(t *task.Task, usual string) string {
 	switch {
 	case t.Recovery == task.RecoverySought:
-		return task.UnclaimedReason
+		return c.unclaimedReason(t)
 	case c.logVersion >= logVersionReclaim && c.recoveredAt > 0 && t.Live().Epoch>>ordinalBits == c.recoveredAt:
 		return task.RecoveredReason
 	}
 	return usual
+}
+
+// unclaimedReason returns the reason for the loss of a sought task. A task with a program of its own is sought too if
+// it accepts commands, but its owner does not think of it as a sandbox.
+func (c *change) unclaimedReason(t *task.Task) string {
+	if c.logVersion >= logVersionLostPrograms && !t.Spec.Idle {
+		return task.UnclaimedProgramReason
+	}
+	return task.UnclaimedReason
 }

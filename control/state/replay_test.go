@@ -90,6 +90,7 @@ func writeReplay(t *testing.T, name string) string {
 	addHostChanges(m.w)
 	addFailedStarts(m.w)
 	addOutage(m.w)
+	addMissedTime(m.w)
 	addBackups(m.w, 1)
 	addSecrets(m.w)
 	addSchedules(m.w)

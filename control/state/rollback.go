@@ -29,5 +29,6 @@ func (c *change) rollBack(t *task.Task, why string) {
 		}
 		t.Rollback = &task.Rollback{At: c.now, To: to, Attempt: t.LastAttempt()}
 	}
+	c.makeUpLostTime(t)
 	c.pause(t, task.PauseLost, lostReason(t, why))
 }

@@ -62,6 +62,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 			Reason:  c.Reason,
 			Owner:   c.Owner,
 			Grace:   int64(c.Grace),
+			Missed:  c.Missed,
 		}}
 	case LoseNode:
 		m.Kind = &ecsv1.Command_LoseNode{LoseNode: &ecsv1.LoseNode{
@@ -184,6 +185,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			Reason:  k.Stop.GetReason(),
 			Owner:   k.Stop.GetOwner(),
 			Grace:   time.Duration(k.Stop.GetGrace()),
+			Missed:  k.Stop.GetMissed(),
 		}, now, nil
 	case *ecsv1.Command_LoseNode:
 		return LoseNode{

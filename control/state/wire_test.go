@@ -25,7 +25,7 @@ func everyCommand() []state.Command {
 		state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 2, Node: "n1", Epoch: 3, Queued: 4}}},
 		state.Progress{AttemptID: tok, Node: "n1", StartedAt: at},
 		state.Finish{AttemptID: tok, Node: "n1", Result: task.Result{Outcome: task.Exited, ExitCode: 3}, Timings: task.Timings{Run: 5}},
-		state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "why", Owner: "ann"},
+		state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "why", Owner: "ann", Missed: true},
 		state.SetHosts{Task: "t1", Owner: "ann", Hosts: []string{"a.example"}, After: 3},
 		state.RevokePortLinks{Task: "t1"},
 		state.SetHosts{Task: "t1", ReplaceRules: true, Rules: []task.HeaderRule{{Host: "a.example", Header: "A", Secrets: []string{"b"}, Sealed: []byte("s")}}},

@@ -68,7 +68,7 @@ type Saved struct {
 }
 
 // KeepsDeadline reports whether a sandbox has saved files only because it was moved or saved while it ran, and its owner
-// expects it to end at its deadline. A failure that pauses it then does not prolong its life.
+// expects it to end at its deadline. It then expires at that deadline if the loss of its container pauses it before.
 func (t *Task) KeepsDeadline() bool {
 	return t.Saved != nil && (t.Saved.Cause == PauseMove || t.Saved.NeverPaused()) && !t.Spec.PauseAtDeadline
 }

@@ -19,7 +19,15 @@ const (
 const (
 	RecoveredReason = "the cluster was restored or recovered, and only sandboxes keep running through that"
 	UnclaimedReason = "the cluster was restored or recovered, and no agent has come back with the sandbox"
+	// UnclaimedProgramReason replaces UnclaimedReason for a task that is not idle, since log version 10.
+	UnclaimedProgramReason = "the cluster was restored or recovered, and no agent has reported the task since, " +
+		"so its result is unknown"
 )
+
+// IsUnclaimedReason reports whether a reason says that no agent has claimed a task after a recovery.
+func IsUnclaimedReason(reason string) bool {
+	return reason == UnclaimedReason || reason == UnclaimedProgramReason
+}
 
 // MayHaveNewerImage reports whether the live attempt may have started from other files than those of Spec.Stored,
 // because the cluster has lost the record of a pause or a move.

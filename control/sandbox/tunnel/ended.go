@@ -16,8 +16,8 @@ func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
 	switch {
 	case t == nil:
 		detail = "the task has finished"
-	case t.State == task.Finished && t.Result.Reason == task.UnclaimedReason: // it may list no attempt
-		detail = task.UnclaimedReason + ", so it has ended (node_lost); submit a new task"
+	case t.State == task.Finished && task.IsUnclaimedReason(t.Result.Reason): // it may list no attempt
+		detail = t.Result.Reason + "; it has ended (node_lost), so submit a new task"
 	case t.State == task.Finished && t.Result.Outcome == task.NodeLost:
 		detail = s.howLost(lastEnded(t)) + ", so the task has ended (node_lost), and its files and processes are gone; submit a new task"
 	case t.State == task.Finished && t.Result.Outcome == task.Exited && t.Result.HasExit:
@@ -86,7 +86,7 @@ func (s *Dialer) howLost(a *task.Attempt) string {
 	switch a.Reason {
 	case task.LeftReason(a.Node):
 		return s.departure(a)
-	case task.RecoveredReason, task.UnclaimedReason:
+	case task.RecoveredReason, task.UnclaimedReason, task.UnclaimedProgramReason:
 		return a.Reason
 	case task.CameBackReason:
 		return "the task's machine was restarted, or its agent was away for longer than the task's lease"

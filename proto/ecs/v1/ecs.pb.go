@@ -4876,8 +4876,9 @@ type Stop struct {
 	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	Outcome       string                 `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`  // empty: the service itself or an operator
-	Grace         int64                  `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"` // since rules 5, as in Task.stop_grace
+	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`    // empty: the service itself or an operator
+	Grace         int64                  `protobuf:"varint,5,opt,name=grace,proto3" json:"grace,omitempty"`   // since rules 5, as in Task.stop_grace
+	Missed        bool                   `protobuf:"varint,6,opt,name=missed,proto3" json:"missed,omitempty"` // the time limit passed while no leader was working; since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4945,6 +4946,13 @@ func (x *Stop) GetGrace() int64 {
 		return x.Grace
 	}
 	return 0
+}
+
+func (x *Stop) GetMissed() bool {
+	if x != nil {
+		return x.Missed
+	}
+	return false
 }
 
 // PostponePause moves the deadline of a sandbox that is in use to `in` from now. Since log version 9.
@@ -18478,13 +18486,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"started_at\x18\x04 \x01(\x03R\tstartedAt\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x17\n" +
 	"\apass_on\x18\x06 \x01(\bR\x06passOn\x12\x1c\n" +
-	"\tdisproves\x18\a \x03(\x05R\tdisproves\"x\n" +
+	"\tdisproves\x18\a \x03(\x05R\tdisproves\"\x90\x01\n" +
 	"\x04Stop\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x14\n" +
-	"\x05grace\x18\x05 \x01(\x03R\x05grace\"D\n" +
+	"\x05grace\x18\x05 \x01(\x03R\x05grace\x12\x16\n" +
+	"\x06missed\x18\x06 \x01(\bR\x06missed\"D\n" +
 	"\rPostponePause\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x0e\n" +
 	"\x02in\x18\x02 \x01(\x03R\x02in\"1\n" +
