@@ -225,8 +225,18 @@ func (s *Server) replicaConfig() replica.Config {
 	c.Applied, c.Restored = s.applied, s.history.Restored
 	c.Marked = func(sn *state.Snapshot) { s.comparer.Marked(sn) }
 	c.Unapplied = func(entries iter.Seq[[]byte]) { s.enforcer.ObeyStored(entries) }
+	c.Announced = s.raftAddresses
 	c.Closed = true
 	return c
+}
+
+// raftAddresses returns the addresses that the control nodes announce in gossip, by ID.
+func (s *Server) raftAddresses() map[string]string {
+	addrs := make(map[string]string)
+	for _, m := range s.Members.Controls() {
+		addrs[m.ID] = m.RaftAddr
+	}
+	return addrs
 }
 
 func (s *Server) settingsConfig() settings.Config {

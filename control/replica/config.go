@@ -29,6 +29,9 @@ type Config struct {
 	// (Bootstrap) or Admit is called. Otherwise a voter that has lost its disk could vote
 	// against entries that it acknowledged before.
 	Closed bool
+	// Announced, if set, returns the addresses that this node and its running peers have now, by ID. The node uses
+	// them for peers that are no longer at the address in Raft's configuration. It must not block.
+	Announced func() map[string]string
 	// Logger also gets Raft's own logs.
 	Logger  *slog.Logger
 	Metrics *metrics.Metrics

@@ -19,6 +19,7 @@
 //
 //   - The leader tells followers about a commit at once, so that they can respond to waiting callers (transport.go).
 //   - The leader sends an entry while it is still writing that entry to its own disk (parallel_log.go).
+//   - Nodes find each other after all their addresses have changed (addresses.go).
 //   - Only Raft's main goroutine changes the term (inbox.go).
 //   - A follower survives a request that arrives twice after a snapshot (after_snapshot.go).
 package replica

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,6 +36,24 @@ func (n *Node) Term() uint64 {
 		return up.raft.CurrentTerm()
 	}
 	return 0
+}
+
+// LastEntry returns the term and index of the last entry in this node's log, or of its snapshot if that is later.
+// The entry need not be committed. Both numbers are 0 on a node without state.
+func (n *Node) LastEntry() (term, index uint64) {
+	up := n.raft.up.Load()
+	if up == nil {
+		return 0, 0
+	}
+	stats := up.raft.Stats() // Raft reports the entry's term only here.
+	number := func(name string) uint64 {
+		value, _ := strconv.ParseUint(stats[name], 10, 64)
+		return value
+	}
+	if number("last_snapshot_index") > number("last_log_index") {
+		return number("last_snapshot_term"), number("last_snapshot_index")
+	}
+	return number("last_log_term"), number("last_log_index")
 }
 
 // Leader returns the leader that this node knows, or empty strings.

@@ -121,6 +121,7 @@ func (t *Turn) change(what string, do func(*raft.Raft) raft.Future) error {
 // Contact is what this node, as the leader, knows about a follower.
 type Contact struct {
 	Heard time.Duration // time since its last answer
+	Addr  string        // where it has answered, which may differ from its address in the configuration
 	Match uint64        // its log equals the leader's up to this index
 	last  uint64        // the last index of the leader's log
 }

@@ -135,6 +135,7 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 		up := n.raft.up.Load()
 		return up != nil && up.raft.State() == raft.Follower && up.raft.CurrentTerm() == term
 	})
+	up.transport.addresses.announced = n.cfg.Announced
 	up.transport.awaitDisk = log.awaitDisk
 	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied,
 		marked: n.cfg.Marked, restored: n.cfg.Restored, fail: n.failure.report}

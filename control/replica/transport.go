@@ -31,10 +31,12 @@ const maxPool = 3
 //     that.
 //   - It lets only Raft's main goroutine change the term, and installs no snapshot
 //     twice, see inbox.
+//   - It follows peers to their new addresses, see addressBook.
 type transport struct {
 	*raft.NetworkTransport
-	inbox *inbox
-	leads func(term uint64) bool // whether this node currently leads in that term
+	inbox     *inbox
+	addresses addressBook
+	leads     func(term uint64) bool // whether this node currently leads in that term
 	// awaitDisk waits for this node's own disk; see parallelLog.
 	awaitDisk func(index uint64, closing <-chan struct{}) error
 
@@ -60,12 +62,13 @@ type transport struct {
 
 // peer is what the answers of one follower have shown.
 type peer struct {
-	term        uint64    // of its last answer
-	lastRequest uint64    // number of the latest request that it answered
-	match       uint64    // its log equals ours up to this index
-	knownCommit uint64    // the commit index that it knows
-	lastContact time.Time // when the latest request that it answered was sent
-	addr        raft.ServerAddress
+	term        uint64                    // of its last answer
+	lastRequest uint64                    // number of the latest request that it answered
+	match       uint64                    // its log equals ours up to this index
+	knownCommit uint64                    // the commit index that it knows
+	lastContact time.Time                 // when the latest request that it answered was sent
+	addr        raft.ServerAddress        // in the configuration
+	reached     raft.ServerAddress        // where it last answered
 	last        raft.AppendEntriesRequest // without entries
 	wake        chan struct{}             // for notifyCommits
 }
@@ -92,11 +95,14 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *
 		t.pace(id, q.Term)
 	}
 	number, sent := t.requests.Add(1), time.Now()
-	if err := t.NetworkTransport.AppendEntries(id, addr, q, a); err != nil {
+	reached, err := t.addresses.send(id, addr, func(at raft.ServerAddress) error {
+		return t.NetworkTransport.AppendEntries(id, at, q, a)
+	})
+	if err != nil {
 		return err
 	}
 	if a.Term == q.Term {
-		t.answered(id, addr, q, a.Success, number, sent)
+		t.answered(id, addr, reached, q, a.Success, number, sent)
 	}
 	if k := len(q.Entries); k > 0 && a.Success {
 		return t.awaitDisk(q.Entries[k-1].Index, t.closing)
@@ -138,7 +144,7 @@ func (t *transport) sendNow() (done func()) {
 }
 
 // answered records that a follower accepts this node as the leader of q.Term.
-func (t *transport) answered(id raft.ServerID, addr raft.ServerAddress, q *raft.AppendEntriesRequest, success bool, number uint64, sent time.Time) {
+func (t *transport) answered(id raft.ServerID, addr, reached raft.ServerAddress, q *raft.AppendEntriesRequest, success bool, number uint64, sent time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.mu.peers[id]
@@ -159,7 +165,7 @@ func (t *transport) answered(id raft.ServerID, addr raft.ServerAddress, q *raft.
 	}
 	p.lastRequest = max(p.lastRequest, number)
 	if sent.After(p.lastContact) {
-		p.lastContact = sent
+		p.lastContact, p.reached = sent, reached
 	}
 	if !success || q.PrevLogEntry == 0 && len(q.Entries) == 0 {
 		return // the answer says nothing about its log
@@ -205,7 +211,7 @@ func (t *transport) contact(id raft.ServerID, term uint64) (Contact, bool) {
 	if p == nil || p.term != term {
 		return Contact{}, false
 	}
-	return Contact{Heard: time.Since(p.lastContact), Match: p.match}, true
+	return Contact{Heard: time.Since(p.lastContact), Addr: string(p.reached), Match: p.match}, true
 }
 
 // committed records the newest entry that is applied here, and notifies the followers

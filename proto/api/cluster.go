@@ -75,6 +75,14 @@ type Cluster struct {
 	Health  Health   `json:"health"`
 	Demand  Demand   `json:"demand"`
 
+	// Stale means that the answering node has no leader, or has not caught up since its start. Applied, Tasks
+	// and Backups may then be old. After a restart they are those of the node's last snapshot.
+	Stale bool `json:"stale,omitempty"`
+	// LastTerm and LastIndex identify the last entry that the node has stored, whether or not that is applied.
+	// They are 0 in releases up to 1.4.0.
+	LastTerm  uint64 `json:"last_term,omitempty"`
+	LastIndex uint64 `json:"last_index,omitempty"`
+
 	GossipKey GossipKey `json:"gossip_key"`
 	// Comparison is nil until the answering node has learned of one, and in a cluster with one
 	// control node.

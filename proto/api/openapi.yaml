@@ -4873,6 +4873,9 @@ components:
         leader: {type: string, description: The id of the leader. The field is absent if the responding node knows no leader.}
         term: {type: integer, description: 'The Raft term, which grows with each election'}
         applied: {type: integer, description: The index in the Raft log of the state that the response shows}
+        stale: {type: boolean, description: 'True if the responding node has no leader, or has not caught up since its start. `applied`, `tasks` and `backups` may then be old.'}
+        last_term: {type: integer, description: The term of the last entry in the Raft log of the responding node}
+        last_index: {type: integer, description: 'The index of that entry, which the node may not have applied yet'}
         voters:
           description: 'The control nodes in Raft''s configuration, including those that are down'
           type: array

@@ -151,6 +151,9 @@ type Control struct {
 	// running. That can happen after the cluster was recovered or restored on another node.
 	MayYield bool
 	yielded  error
+
+	// RaftPort replaces the usual port of Raft at the next start, unless it is 0.
+	RaftPort int
 }
 
 // Start starts the control node. If the node has run before, it keeps its Raft log.
@@ -182,6 +185,7 @@ func (n *Control) Start() {
 		c.T.Fatal(err)
 	}
 	addr := func(port int) string { return fmt.Sprintf("%s:%d", h.Name(), port) }
+	raftPort := cmp.Or(n.RaftPort, raftPort)
 	var audit *telemetry.Audit
 	if c.opts.Audit != nil {
 		audit = telemetry.NewAudit(c.opts.Audit, slog.String("node", h.Name()))

@@ -36,6 +36,12 @@ func showCluster(w io.Writer, c *api.Cluster) error {
 	s.Line("Leader", cmp.Or(c.Leader, "none at the moment"))
 	s.Line("Term", strconv.FormatUint(c.Term, 10))
 	s.Line("Applied", strconv.FormatUint(c.Applied, 10))
+	if c.LastIndex > 0 {
+		s.Line("Log ends at", fmt.Sprintf("term %d, index %d", c.LastTerm, c.LastIndex))
+	}
+	if c.Stale {
+		s.Line("State", "may be old, because this node is not in step with a leader")
+	}
 	s.Line("Tasks", fmt.Sprintf("%d pending, %d backing off, %d running, %d paused, %d finished", c.Tasks.Pending, c.Tasks.BackingOff, c.Tasks.Live, c.Tasks.Paused, c.Tasks.Finished))
 	s.Line("Replicas", doctor.DescribeComparison(c))
 	s.Line("Backups", doctor.DescribeBackups(c.Backups))

@@ -19,10 +19,6 @@ import (
 	"ecs/proto/api"
 )
 
-// leaderlessLimit is how long a node may have no leader before its health check fails. It
-// is longer than an election.
-const leaderlessLimit = 10 * time.Second
-
 // Config configures a Reporter.
 type Config struct {
 	ID, Name, Cluster, Version string
@@ -48,14 +44,13 @@ type Config struct {
 // Reporter describes this node and the cluster. Its methods may be called concurrently.
 type Reporter struct {
 	cfg         Config
-	started     time.Time
 	backedUp    atomic.Int64 // Unix time of the last backup to a file from this node
 	scalerError atomic.Value // a string
 	canGrow     atomic.Bool
 }
 
 // New returns a Reporter.
-func New(cfg Config) *Reporter { return &Reporter{cfg: cfg, started: time.Now()} }
+func New(cfg Config) *Reporter { return &Reporter{cfg: cfg} }
 
 // BackedUp records that this node has just sent its state to a caller. The replicated state has no record of that before
 // state.LogVersionBackups.
@@ -77,6 +72,8 @@ func (r *Reporter) Info() api.Cluster {
 	info := api.Cluster{Name: r.cfg.Cluster, Node: r.cfg.ID, Version: r.cfg.Version, Leader: leader, Term: r.cfg.Raft.Term(),
 		Voters: []api.Voter{}, Members: []api.Member{},
 		Demand: api.Demand{Agents: place.Demand(r.cfg.Peers.Snapshot(), time.Now())}}
+	info.Stale = leader == "" || !r.cfg.Peers.CaughtUp()
+	info.LastTerm, info.LastIndex = r.cfg.Raft.LastEntry()
 	members := r.cfg.Gossip.Snapshot()
 	known := r.cfg.Directory.Controls()
 	for _, v := range r.cfg.Raft.Voters() {
@@ -124,36 +121,6 @@ const (
 	checkAgents = "agents"
 	checkGossip = "gossip"
 )
-
-func (r *Reporter) checkLeader() api.Check {
-	c := api.Check{Name: "raft"}
-	id, _ := r.cfg.Raft.Leader()
-	silent := r.cfg.Raft.LastContact()
-	switch damage := r.cfg.Raft.Damage(); {
-	case damage != nil:
-		c.Detail = "waiting for the leader to replace this node's data, because " + damage.Error()
-	case id == "" && silent > leaderlessLimit:
-		c.Detail = fmt.Sprintf("no contact with a leader for %s: a majority of the %d voting control nodes must be running", silent.Round(time.Second), r.voters())
-	case id == "" && time.Since(r.started) < leaderlessLimit && r.cfg.Peers.Snapshot().Index() == 0:
-		c.Detail = "not part of a cluster yet"
-	case !r.cfg.Peers.CaughtUp():
-		c.Detail = "not up to date yet: no leader found since the start"
-	case id == "": // load balancers should not react to an election
-		c.OK, c.Detail = true, fmt.Sprintf("no leader for %s: an election is in progress, or a majority of the control nodes is unreachable", silent.Round(time.Second))
-	default:
-		c.OK, c.Detail = true, "leader "+id
-	}
-	return c
-}
-
-func (r *Reporter) voters() (count int) {
-	for _, v := range r.cfg.Raft.Voters() {
-		if v.Voter {
-			count++
-		}
-	}
-	return count
-}
 
 func (r *Reporter) checkDrain() api.Check {
 	if r.cfg.Draining() {

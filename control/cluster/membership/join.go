@@ -17,7 +17,7 @@ import (
 func (n *Node) JoinCluster(ctx context.Context, addrs []string, say func(string)) error {
 	n.cfg.Audit.Note(ctx, "join requested on this machine", slog.Any("addrs", addrs))
 	if n.cfg.Raft.HasState() {
-		return n.alreadyMember(addrs, say)
+		return n.alreadyMember(ctx, addrs, say)
 	}
 	say("looking for the cluster")
 	if err := n.cfg.Gossip.Join(ctx, addrs); err != nil {
@@ -41,13 +41,21 @@ func (n *Node) JoinCluster(ctx context.Context, addrs []string, say func(string)
 }
 
 // alreadyMember handles a request to join on a node that is a member already. It succeeds
-// if one of the addresses belongs to the same cluster. It does not contact other clusters.
-func (n *Node) alreadyMember(addrs []string, say func(string)) error {
+// if one of the addresses belongs to the same cluster. It contacts unknown addresses only if it has no
+// leader, because the other control nodes may then have moved there.
+func (n *Node) alreadyMember(ctx context.Context, addrs []string, say func(string)) error {
 	for _, m := range n.cfg.Gossip.Snapshot() {
 		if slices.Contains(addrs, m.GossipAddr) {
 			say("this node is a member already")
 			return nil
 		}
+	}
+	if leader, _ := n.cfg.Raft.Leader(); leader == "" {
+		if err := n.cfg.Gossip.Join(ctx, addrs); err != nil {
+			return err
+		}
+		say(fmt.Sprintf("this node sees %d control nodes now, and a majority of them elects a leader", len(n.cfg.Gossip.Controls())))
+		return nil
 	}
 	return fmt.Errorf("this node already belongs to a cluster (%s), which has no member at %s: "+
 		"have it leave that cluster first (ecsctl leave), or empty its data directory", n.cfg.Peers.Snapshot().Cluster(), strings.Join(addrs, ", "))

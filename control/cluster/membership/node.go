@@ -142,7 +142,7 @@ func (n *Node) stayMember(ctx context.Context) error {
 			}
 		}
 		if !n.departure.Draining() && !n.inConfiguration() && established(members) {
-			if _, err := n.askToJoin(ctx, false); err != nil {
+			if err := n.rejoin(ctx); err != nil {
 				n.logRefusal(err)
 			}
 			changed, elected = nil, nil // the join request itself closes these channels, so the loop would retry at once
@@ -151,6 +151,15 @@ func (n *Node) stayMember(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// rejoin brings this node, which has state, into Raft's configuration at its present address.
+func (n *Node) rejoin(ctx context.Context) error {
+	if n.cfg.Peers.Leads() {
+		return n.cfg.Raft.Reconfigure(ctx, func(t *replica.Turn) error { return t.Move(n.cfg.Self.ID, n.cfg.Self.RaftAddr) })
+	}
+	_, err := n.askToJoin(ctx, false)
+	return err
 }
 
 // announceRecovery publishes in gossip which recovery this node's state belongs to. A provisional

@@ -85,13 +85,16 @@ func (r *Roster) addControl(t *replica.Turn, id string, req *ecsv1.JoinRequest) 
 		heard, known := r.cfg.Raft.Contact(id)
 		answers := known && heard.Heard < peer.AliveWithin
 		switch {
-		case answers && v.Addr != req.GetRaftAddr():
-			return membershipError("another node with the id %s is alive at %s: each node needs its own certificate and data directory", id, v.Addr)
+		case answers && heard.Addr != req.GetRaftAddr():
+			return membershipError("another node with the id %s is alive at %s: each node needs its own certificate and data directory", id, heard.Addr)
 		case answers && req.GetEmpty():
 			return membershipError("node %s, with its data, responded %s ago: is another process using the same id?", id, heard.Heard.Round(time.Millisecond))
 		case !req.GetEmpty() && v.Addr == req.GetRaftAddr():
 			return nil
-		case req.GetEmpty() && v.Voter:
+		case !req.GetEmpty():
+			r.cfg.Log.Info("a control node has a new address", "member", id, "addr", req.GetRaftAddr())
+			return t.Move(id, req.GetRaftAddr())
+		case v.Voter:
 			// The node has lost the entries that it acknowledged, so its old vote must
 			// not count: it is removed and then added again.
 			r.cfg.Log.Warn("a voter returns without its data", "member", id)
