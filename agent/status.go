@@ -123,6 +123,9 @@ func (a *Agent) describe() *task.Node {
 		attributes[task.AttributePause] = "true"
 		attributes[task.AttributeSaveChanges] = "true"
 	}
+	if engine.KeepsHoles {
+		attributes[task.AttributeHoles] = "true"
+	}
 	if engine.Direct != "" {
 		attributes[task.AttributeDirect] = engine.Direct
 	} else if engine.DirectWhy != "" {

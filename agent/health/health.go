@@ -146,7 +146,8 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct || before.Hosts != engine.Hosts ||
 		before.Egress != engine.Egress || before.Exec != engine.Exec || (before.DirectWhy == "") != (engine.DirectWhy == "") || before.DirectEgressWhy != engine.DirectEgressWhy ||
 		(before.GVisorWhy == "") != (engine.GVisorWhy == "") || before.Setuid != engine.Setuid ||
-		before.GVisorSetuid != engine.GVisorSetuid || before.PullsImages != engine.PullsImages) {
+		before.GVisorSetuid != engine.GVisorSetuid || before.PullsImages != engine.PullsImages ||
+		before.KeepsHoles != engine.KeepsHoles) {
 		wait.Notify(h.features)
 	}
 	h.mu.Unlock()

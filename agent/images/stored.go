@@ -83,12 +83,13 @@ func (s *storedImages) recipe(ctx context.Context, key task.ImageKey, digest str
 			Digest:   l.GetDigest(),
 			DiffID:   l.GetDiffId(),
 			Bytes:    l.GetBytes(),
-			Unpacked: l.GetUnpacked(),
+			Unpacked: l.GetUnpacked() - l.GetHoles(),
+			Holes:    l.GetHoles(),
 			TarBytes: l.GetTarBytes(),
 		})
 		// The margin is needed because the stated size is an estimate, which was computed without following the links
 		// in the layer.
-		r.MaxUnpacked += 2*l.GetUnpacked() + 1<<20
+		r.MaxUnpacked += 2*(l.GetUnpacked()-l.GetHoles()) + 1<<20
 	}
 	return r, nil
 }

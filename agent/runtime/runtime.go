@@ -95,6 +95,8 @@ type Engine struct {
 	Exec bool
 	// Saves is true if the files of a container can be saved as an image.
 	Saves bool
+	// KeepsHoles is true if the holes of sparse files stay holes when a stored image is unpacked for any container.
+	KeepsHoles bool
 	// PullsImages is true if the engine downloads images from registries instead of the agent. See
 	// PullSettings.OnlyEngineReaches.
 	PullsImages bool
@@ -472,6 +474,9 @@ type ImageStore interface {
 type PullSettings struct {
 	Version string // Version is the engine's version.
 	NoZstd  bool   // NoZstd means that the engine can't unpack layers that are compressed with zstd.
+	// LayerDirs is a pattern for filepath.Glob that matches the directories of the engine's unpacked layers. It is empty
+	// unless the agent can unpack a layer into such a directory itself.
+	LayerDirs string
 	// Insecure and InsecureNetworks list the registries that the engine uses without a valid certificate or without
 	// TLS. Each element of Insecure has the form "host" or "host:port".
 	Insecure         []string

@@ -203,6 +203,7 @@ func (c *change) resolveImage(t *task.Task) error {
 		if !c.images.current().Blob(t.Owner, t.Spec.Stored.Digest).isImage() {
 			return &task.Error{Code: task.CodeBusy, Message: "the saved files of the sandbox were removed before its copy was accepted; try again"}
 		}
+		t.Spec.Stored.NeedsHoles = c.images.current().needsHoles(t.Owner, t.Spec.Stored.Digest)
 		return nil
 	}
 	if t.Spec.Stored.Digest == "" || !task.IsStoredImage(t.Spec.Image) {

@@ -31,10 +31,15 @@ type Blob struct {
 	TarBytes int64
 	// Changes says that the layer has what a task has written. It is set since LogVersionZstd.
 	Changes bool
+	// Holes is how many more bytes than Unpacked the layer needs on a node that fills the holes of sparse files. Before
+	// LogVersionHoles it is 0, and Unpacked includes the holes.
+	Holes int64
 
 	// These are for a configuration.
 	Layers   []string // the Digest of each, the lowest first
 	Platform string
+	// NeedsHoles is the value of task.StoredImage.NeedsHoles for the tasks that run the image.
+	NeedsHoles bool
 
 	// uses counts the configurations that have this layer, or the names, unfinished tasks and unfinished batches that
 	// have this image. The blob is removed with its last use.
@@ -180,8 +185,14 @@ func (x Images) Resolve(owner string, s *task.Spec) error {
 		return &task.Error{Code: task.CodeNoImage, Message: fmt.Sprintf("%s has no image %s: `ecsctl images ls` lists its images, "+
 			"and `ecsctl build`, `ecsctl images push` and `ecsctl commit` store one", access.OwnerText(owner), s.Image)}
 	}
-	s.Stored = task.StoredImage{Digest: image.Digest, Platform: image.Platform}
+	s.Stored = task.StoredImage{Digest: image.Digest, Platform: image.Platform, NeedsHoles: image.NeedsHoles}
 	return nil
+}
+
+// needsHoles reports whether the owner has an image with that digest, and Blob.NeedsHoles is set for it.
+func (x Images) needsHoles(owner, digest string) bool {
+	image := x.Blob(owner, digest)
+	return image != nil && image.NeedsHoles
 }
 
 // Key returns the key of an owner's image, or "" if there is no such image.

@@ -59,13 +59,13 @@ func imagesFromWire(m *ecsv1.Command) Command {
 func fromBlob(b *Blob) *ecsv1.Blob {
 	return &ecsv1.Blob{Id: b.ID, Owner: b.Owner, Digest: b.Digest, Bytes: b.Bytes, ChangedAt: wire.FromTime(b.ChangedAt), Lost: b.Lost,
 		Unpacked: b.Unpacked, DiffId: b.DiffID, StoredDigest: b.StoredDigest, TarBytes: b.TarBytes, Changes: b.Changes,
-		Layers: b.Layers, Platform: b.Platform, Added: b.added}
+		Layers: b.Layers, Platform: b.Platform, Added: b.added, Holes: b.Holes, NeedsHoles: b.NeedsHoles}
 }
 
 func toBlob(m *ecsv1.Blob) *Blob {
 	return &Blob{ID: m.GetId(), Owner: m.GetOwner(), Digest: m.GetDigest(), Bytes: m.GetBytes(), ChangedAt: wire.ToTime(m.GetChangedAt()), Lost: m.GetLost(),
 		Unpacked: m.GetUnpacked(), DiffID: m.GetDiffId(), StoredDigest: m.GetStoredDigest(), TarBytes: m.GetTarBytes(), Changes: m.GetChanges(),
-		Layers: m.GetLayers(), Platform: m.GetPlatform(), added: m.GetAdded()}
+		Layers: m.GetLayers(), Platform: m.GetPlatform(), added: m.GetAdded(), Holes: m.GetHoles(), NeedsHoles: m.GetNeedsHoles()}
 }
 
 func fromImageName(n *ImageName) *ecsv1.ImageName {

@@ -115,6 +115,9 @@ const LogVersionOutages = 10
 // LogVersionFullStore is the first log version with Backup.Checksum and Backup.ResultsReleased.
 const LogVersionFullStore = 10
 
+// LogVersionHoles is the first log version with Blob.Holes and Blob.NeedsHoles.
+const LogVersionHoles = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

@@ -36,6 +36,7 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	c.useBlob(t.Owner, t.Saved.Digest, 1)
 	c.useImage(t, -1)
 	t.Spec = t.Spec.FromSaved(t.Saved.Digest, t.Saved.Platform)
+	t.Spec.Stored.NeedsHoles = c.images.current().needsHoles(t.Owner, t.Saved.Digest)
 	switch {
 	case r.Outcome == task.Paused:
 		ended.Reason = c.afterSave(t)

@@ -43,7 +43,7 @@ func everyCommand() []state.Command {
 		state.PostponePause{AttemptID: task.AttemptID{Task: "a", Attempt: 1, Epoch: 2}, In: time.Minute}, state.StopUnused{AttemptID: task.AttemptID{Task: "a", Attempt: 1, Epoch: 2}},
 		state.PauseWaiting{Task: "a", After: 1}, state.ResumeSandbox{Task: "a", After: 1, For: time.Hour, Repository: "r", Quota: 2},
 		state.BeginBlob{ID: "image-a", Owner: "ann"}, state.LoseBlob{ID: "image-a"}, state.FindBlob{ID: "image-a"}, state.ForgetBlobs{IDs: []string{"image-a"}, OnlyUploads: true},
-		state.FinishBlob{Blob: state.Blob{ID: "image-a", Owner: "ann", Digest: "d", Bytes: 1, Unpacked: 2, DiffID: "e", StoredDigest: "f", TarBytes: 3, Changes: true, Layers: []string{"g"}, Platform: "linux/arm64"}},
+		state.FinishBlob{Blob: state.Blob{ID: "image-a", Owner: "ann", Digest: "d", Bytes: 1, Unpacked: 2, DiffID: "e", StoredDigest: "f", TarBytes: 3, Changes: true, Holes: 4, NeedsHoles: true, Layers: []string{"g"}, Platform: "linux/arm64"}},
 		state.NameImage{ImageName: state.ImageName{Owner: "ann", Name: "n", Digest: "d", CreatedBy: "k", Task: "t"}}, state.RemoveImage{Owner: "ann", Name: "n"},
 		state.NameImage{ImageName: state.ImageName{Template: state.Template{Build: "b", Recipe: "r", BuiltAt: at, CPUs: 1, MemoryMB: 2}}},
 		state.RequestBuild{Owner: "ann", ID: "b", CreatedBy: "k", Names: []string{"n"}, CPUs: 1, MemoryMB: 2},

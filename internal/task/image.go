@@ -17,7 +17,13 @@ type StoredImage struct {
 	Platform string // one of Platforms
 	// Saved means that the image has the saved files of a sandbox, and is not what Spec.Image names.
 	Saved bool
+	// NeedsHoles means that the image would exceed the size limit if the holes of its sparse files were filled.
+	NeedsHoles bool
 }
+
+// AttributeHoles is the registration attribute that is "true" for a node that keeps the holes of sparse files when it
+// unpacks a stored image.
+const AttributeHoles = "keeps_holes"
 
 // Platforms returns the platforms that a stored image can have. Each has an entry in Fields.
 func Platforms() []string { return []string{"linux/amd64", "linux/arm64"} }

@@ -47,7 +47,7 @@ var (
 	inShape = strings.Fields(`Image Stored.Digest Stored.Saved Network Isolation CapAdd DefaultCaps AllowSetuid Idle Ulimits.Name Ulimits.Soft Ulimits.Hard
 		Resources.MilliCPU Resources.MilliCPULimit Resources.Memory Resources.Pids Resources.Shm Resources.Disk`)
 	// notInShape take effect later, or outside the container.
-	notInShape = strings.Fields(`Stored.Platform Pull Command Entrypoint Env Workdir User StopSignal Exec
+	notInShape = strings.Fields(`Stored.Platform Stored.NeedsHoles Pull Command Entrypoint Env Workdir User StopSignal Exec
 		PauseAtDeadline AutoResume Timeouts.Paused PublicPorts PortHost AllowHosts HostsVersion
 		Resources.MemoryReservation Resources.PidsReservation SaveEvery
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace Timeouts.Idle
@@ -61,7 +61,7 @@ var (
 
 // notParsed are the fields of task.Spec that a control node sets itself.
 var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
-	"StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
+	"Stored.NeedsHoles StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 
 // notAnswered are the members of a request that the answer deliberately does not repeat.
 var notAnswered = strings.Fields("secret_env stdin files.content files_tar files_digest registry_auth webhook tty_size max_inline")
@@ -135,7 +135,7 @@ var notAudited = []exception{
 		Spec.Placement.Zones Spec.Placement.Spread
 		Spec.Placement.Constraints.Label Spec.Placement.Constraints.Values Spec.Placement.Constraints.Not`,
 		"they say when, where and how long a task runs, and not what it may do"},
-	{"Spec.Pull Spec.HasAuth Spec.Stored.Digest Spec.Stored.Platform Spec.Stored.Saved",
+	{"Spec.Pull Spec.HasAuth Spec.Stored.Digest Spec.Stored.Platform Spec.Stored.Saved Spec.Stored.NeedsHoles",
 		"the record names the image as the caller did, and not how a node gets it"},
 	{`Spec.StoredSecrets.Hosts Spec.HeaderRules.Host Spec.HeaderRules.Header Spec.Authority Spec.HostsVersion
 		HeaderRules.Host HeaderRules.Header HeaderRules.Keep`,

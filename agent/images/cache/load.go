@@ -154,7 +154,8 @@ func (l *Load) Overtaken() bool {
 }
 
 // End records the result of the Load. loaded is the image as the engine shows it, or nil if the load has failed. The
-// caller must have downloaded and verified all layers that l.Reuse does not cover. It may have lowered l.Reuse.
+// caller must have downloaded and verified all layers that l.Reuse does not cover. It may have lowered l.Reuse. For
+// a stored image, it must have extended Reuse.Borrowed to each layer that the engine now knows by another digest.
 //
 // After a failure, the entry stays as incomplete, because the engine may hold a part of the image.
 func (l *Load) End(loaded *runtime.StoredImage) {

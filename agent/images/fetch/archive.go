@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -52,6 +53,10 @@ type archive struct {
 	load   *cache.Load
 	// noZstd means that the engine can't read zstd, so such layers must be decompressed for it.
 	noZstd bool
+	// layerDirs is runtime.PullSettings.LayerDirs.
+	layerDirs string
+	// stubs holds the stubs that the current call of write has sent, by the index of the layer that each replaces.
+	stubs map[int]stub
 	// arrived counts the bytes that the current call of write has downloaded.
 	arrived counter
 	// corrected is set once correctSizes has been called.
@@ -91,11 +96,16 @@ func (a *archive) write(ctx context.Context, to io.Writer) error {
 		// The containerd store wants a file for each layer, but neither store opens it if it has unpacked that layer.
 		placeholder = w.blob(mediaTypePlainLayer, make([]byte, 2*tarfile.Block))
 	}
+	a.stubs = map[int]stub{}
 	layers, paths := []descriptor{}, []string{}
 	for i, l := range a.recipe.Layers {
 		d := a.describe(l)
 		if i < len(borrowed) {
 			d = placeholder
+		}
+		if i >= a.load.Reuse.Layers && a.needsStub(l) {
+			a.stubs[i] = writeStub(w)
+			d = a.stubs[i].descriptor
 		}
 		layers = append(layers, d)
 		paths = append(paths, d.path())
@@ -120,19 +130,31 @@ func (a *archive) write(ctx context.Context, to io.Writer) error {
 	return w.out.Close()
 }
 
-// config returns the image's configuration. It names borrowed layers by the digests that the engine knows, which differ
-// for a stored image that was saved from a container.
+// knownIDs returns the digests by which the engine knows the image's lowest layers, up to the last layer that is
+// borrowed or has a stub. The digests of those layers can differ from Layer.DiffID.
+func (a *archive) knownIDs() []string {
+	ids := slices.Clone(a.load.Reuse.Borrowed)
+	for _, i := range slices.Sorted(maps.Keys(a.stubs)) {
+		for _, l := range a.recipe.Layers[len(ids):i] {
+			ids = append(ids, l.DiffID)
+		}
+		ids = append(ids, a.stubs[i].Digest)
+	}
+	return ids
+}
+
+// config returns the image's configuration. It names the layers by the digests that the engine knows.
 func (a *archive) config() ([]byte, error) {
-	borrowed := a.load.Reuse.Borrowed
-	known := func(id string, l Layer) bool { return id == l.DiffID }
-	if slices.EqualFunc(borrowed, a.recipe.Layers[:len(borrowed)], known) {
+	known := a.knownIDs()
+	same := func(id string, l Layer) bool { return id == l.DiffID }
+	if slices.EqualFunc(known, a.recipe.Layers[:len(known)], same) {
 		return a.recipe.Config, nil
 	}
 	var c imageConfig
 	if err := json.Unmarshal(a.recipe.Config, &c); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadConfig, err)
 	}
-	copy(c.RootFS.DiffIDs, borrowed)
+	copy(c.RootFS.DiffIDs, known)
 	return encode(c), nil
 }
 
@@ -176,12 +198,12 @@ func (a *archive) writeLayers(ctx context.Context, w *tarWriter) error {
 	return nil
 }
 
-// pendingLayers returns the layers that the engine lacks. A layer that occurs twice is listed once, but only if both of
-// its digests are equal. Otherwise a manifest could get a second DiffID past the verification.
+// pendingLayers returns the layers that the engine has to unpack. A layer that occurs twice is listed once, but only if
+// both of its digests are equal. Otherwise a manifest could get a second DiffID past the verification.
 func (a *archive) pendingLayers() (pending []*pendingLayer) {
 	for i, l := range a.recipe.Layers {
 		same := func(p *pendingLayer) bool { return p.Digest == l.Digest && p.DiffID == l.DiffID }
-		if i >= a.load.Reuse.Layers && !slices.ContainsFunc(pending, same) {
+		if i >= a.load.Reuse.Layers && !a.needsStub(l) && !slices.ContainsFunc(pending, same) {
 			pending = append(pending, &pendingLayer{Layer: l})
 		}
 	}

@@ -52,6 +52,8 @@ type Layer struct {
 	// Bytes is the compressed size, and Unpacked is the size on the disk. Both may be wrong for a layer from a
 	// registry.
 	Bytes, Unpacked int64
+	// Holes is how many more bytes than Unpacked a stored layer takes if the holes of its sparse files are filled.
+	Holes int64
 	// TarBytes is the uncompressed size of a stored layer that is compressed with zstd. It is 0 for all other layers.
 	TarBytes int64
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"ecs/agent/images/cache"
@@ -76,13 +77,13 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 	}
 
 	began := time.Now()
-	load := l.begin(ctx, o, r, base)
+	load := l.begin(ctx, o, r, base, engine.LayerDirs != "")
 	if load.Reuse.Layers > 0 && load.Reuse.Layers >= len(r.Layers)-1 {
 		// The engine lacks at most the top layer of this image, and images rarely share a top layer. So the images
 		// that wait for this one would gain little by waiting longer.
 		unlockBase()
 	}
-	a := &archive{recipe: r, load: load, noZstd: engine.NoZstd}
+	a := &archive{recipe: r, load: load, noZstd: engine.NoZstd, layerDirs: engine.LayerDirs}
 	// Owners may download the same image at once, so that none waits for another's credentials. Only the first one to
 	// finish creates the image, because a second load would replace it.
 	unlockTag := func() {}
@@ -104,6 +105,7 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 		load.End(nil)
 		return image, 0, err
 	}
+	load.Reuse.Borrowed = a.knownIDs()
 	load.End(&image)
 	if !load.OnlyVerify {
 		l.cfg.Damage.Fetched(image.ID, load.Tag, r.Digest, began)
@@ -111,7 +113,7 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 	return image, a.arrived.Load(), nil
 }
 
-func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Origin) *cache.Load {
+func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Origin, keepsHoles bool) *cache.Load {
 	var layers []cache.Layer
 	var contents []string
 	for _, layer := range r.Layers {
@@ -120,7 +122,11 @@ func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Orig
 			id = layer.Blob
 			contents = append(contents, layer.Content)
 		}
-		layers = append(layers, cache.Layer{ID: id, Bytes: layer.Unpacked, Zstd: layer.TarBytes > 0})
+		bytes := layer.Unpacked
+		if !keepsHoles {
+			bytes += layer.Holes
+		}
+		layers = append(layers, cache.Layer{ID: id, Bytes: bytes, Zstd: layer.TarBytes > 0})
 	}
 	return l.cfg.Catalog.BeginLoad(ctx, o.Query, layers, contents, base.DiffIDs)
 }
@@ -140,6 +146,8 @@ func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (r
 			if err := a.correctSizes(ctx); err != nil {
 				return runtime.StoredImage{}, err
 			}
+		case errors.Is(err, errNoStubDir):
+			a.layerDirs = ""
 		case refused && a.load.Reuse.Layers > 0:
 			// Somebody may have removed the layers that the archive has left out.
 			a.load.Reuse = cache.Reuse{}
@@ -158,14 +166,20 @@ func (l *loader) reserveAndSend(ctx context.Context, o Order, job *Job, a *archi
 	var total, needed int64
 	for _, layer := range a.recipe.Layers[a.load.Reuse.Layers:] {
 		total += layer.Bytes
-		// The engine keeps the archive at least until it has unpacked the layers, so both forms need disk space.
-		needed += a.describe(layer).Size + layer.Unpacked
+		needed += layer.Unpacked
+		if !a.needsStub(layer) {
+			// The engine fills the holes, and keeps the archive at least until it has unpacked the layers.
+			needed += layer.Holes + a.describe(layer).Size
+		}
 	}
 	job.meter.Store(new(func() (int64, int64) { return min(a.arrived.Load(), total), total }))
 	if a.load.OnlyVerify {
 		return a.write(ctx, io.Discard)
 	}
 	return l.space.run(ctx, o, fixed(needed), func(ctx context.Context, _ func(int64, int64)) error {
+		if slices.ContainsFunc(a.recipe.Layers, a.needsStub) {
+			return l.sendWithStubs(ctx, a)
+		}
 		return l.send(ctx, a)
 	})
 }

@@ -75,6 +75,8 @@ type record struct {
 	// Layer is the index of the saved layer that holds this version of the file. The bottom layer has the index 0.
 	// Layer is set after the file has been saved.
 	Layer uint8
+	// holes is the size of the file's holes in bytes, divided like Size.
+	holes int64
 	// group has the same value for all hard links of a file. It is 0 if the file has only one name.
 	group uint64
 }
@@ -146,6 +148,7 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 			r.Kind = mergedDir
 		case e.isRegular():
 			r.Size = e.dataBytes()
+			r.holes = (e.stat.Size - r.Size) / max(1, int64(e.stat.Nlink))
 			if e.stat.Nlink > 1 {
 				r.Size /= int64(e.stat.Nlink)
 				r.group = hashOf(e.stat.Dev, e.stat.Ino)

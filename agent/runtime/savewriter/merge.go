@@ -1,5 +1,10 @@
 package savewriter
 
+import (
+	"ecs/internal/tarfile/sparse"
+	"ecs/proto/api"
+)
+
 const (
 	// Each save of a container's changed files adds a layer to the saved image. Once earlier saves have added
 	// manyLayers layers, a save also merges layers of similar size.
@@ -33,9 +38,11 @@ type usage struct {
 // maximum size in bytes of a layer that results from a merge, or 0 for no limit.
 func usageOf(last index, now listing, d delta, quota int64) usage {
 	u := usage{live: make([]int64, len(last.Weights))}
+	var holes int64
 	for path, r := range now.Files {
 		if _, changed := d[path]; changed {
 			u.added += r.weight()
+			holes = sparse.AddHoles(holes, r.holes)
 		} else {
 			u.live[last.Listing.Files[path].Layer] += r.weight()
 		}
@@ -44,6 +51,11 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 		u.dead = append(u.dead, all-u.live[i])
 	}
 	u.onDisk = u.added + 2*minEntrySize*int64(len(d))
+	// Holes count towards an image's size in a cluster that cannot keep them, so they may require a merge. Holes beyond
+	// the limit are ignored, because no merge could make them fit there.
+	if holes < api.MaxImageBytes {
+		u.onDisk += holes
+	}
 	written := u.added
 	for i := len(u.live) - 1; quota > 0 && i >= 0 && u.fixed == 0; i-- {
 		written += u.live[i]

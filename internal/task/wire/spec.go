@@ -84,6 +84,7 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		Authority:             string(s.Authority),
 		PausedTimeout:         int64(s.Timeouts.Paused),
 		ImageSaved:            s.Stored.Saved,
+		ImageNeedsHoles:       s.Stored.NeedsHoles,
 	}
 }
 
@@ -128,11 +129,12 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 			Spread:      task.Spread(m.GetSpread()),
 			Constraints: each(m.GetConstraints(), toConstraint),
 		},
-		Isolation:      task.Isolation(m.GetIsolation()),
-		MaxOutput:      m.GetMaxOutput(),
-		MaxOutputs:     m.GetMaxOutputs(),
-		CreateOutputs:  m.GetCreateOutputs(),
-		Stored:         task.StoredImage{Digest: m.GetImageDigest(), Platform: m.GetImagePlatform(), Saved: m.GetImageSaved()},
+		Isolation:     task.Isolation(m.GetIsolation()),
+		MaxOutput:     m.GetMaxOutput(),
+		MaxOutputs:    m.GetMaxOutputs(),
+		CreateOutputs: m.GetCreateOutputs(),
+		Stored: task.StoredImage{Digest: m.GetImageDigest(), Platform: m.GetImagePlatform(),
+			Saved: m.GetImageSaved(), NeedsHoles: m.GetImageNeedsHoles()},
 		Labels:         nilIfEmpty(m.GetLabels()),
 		Retention:      time.Duration(m.GetRetention()),
 		Secrets:        m.GetSecrets(),

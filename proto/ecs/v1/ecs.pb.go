@@ -638,6 +638,7 @@ type Spec struct {
 	ImageDigest           string                 `protobuf:"bytes,116,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`                    // since log version 8; set for a stored image
 	ImagePlatform         string                 `protobuf:"bytes,117,opt,name=image_platform,json=imagePlatform,proto3" json:"image_platform,omitempty"`              // since log version 8; set for a stored image
 	ImageSaved            bool                   `protobuf:"varint,200,opt,name=image_saved,json=imageSaved,proto3" json:"image_saved,omitempty"`                      // since log version 8; image_digest has the saved files of a sandbox
+	ImageNeedsHoles       bool                   `protobuf:"varint,118,opt,name=image_needs_holes,json=imageNeedsHoles,proto3" json:"image_needs_holes,omitempty"`     // since log version 10; see task.StoredImage
 	PauseAtDeadline       bool                   `protobuf:"varint,201,opt,name=pause_at_deadline,json=pauseAtDeadline,proto3" json:"pause_at_deadline,omitempty"`     // since log version 8
 	AutoResume            bool                   `protobuf:"varint,202,opt,name=auto_resume,json=autoResume,proto3" json:"auto_resume,omitempty"`                      // since log version 8
 	PausedTimeout         int64                  `protobuf:"varint,203,opt,name=paused_timeout,json=pausedTimeout,proto3" json:"paused_timeout,omitempty"`             // since log version 8; 0: the default
@@ -1108,6 +1109,13 @@ func (x *Spec) GetImagePlatform() string {
 func (x *Spec) GetImageSaved() bool {
 	if x != nil {
 		return x.ImageSaved
+	}
+	return false
+}
+
+func (x *Spec) GetImageNeedsHoles() bool {
+	if x != nil {
+		return x.ImageNeedsHoles
 	}
 	return false
 }
@@ -16093,9 +16101,11 @@ type Blob struct {
 	Platform      string                 `protobuf:"bytes,9,opt,name=platform,proto3" json:"platform,omitempty"`
 	ChangedAt     int64                  `protobuf:"varint,10,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	Lost          bool                   `protobuf:"varint,11,opt,name=lost,proto3" json:"lost,omitempty"`
-	TarBytes      int64                  `protobuf:"varint,12,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"` // since log version 9
-	Changes       bool                   `protobuf:"varint,13,opt,name=changes,proto3" json:"changes,omitempty"`                   // since log version 9
-	Added         uint64                 `protobuf:"varint,14,opt,name=added,proto3" json:"added,omitempty"`                       // the index of the entry that completed it; since log version 9
+	TarBytes      int64                  `protobuf:"varint,12,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"`       // since log version 9
+	Changes       bool                   `protobuf:"varint,13,opt,name=changes,proto3" json:"changes,omitempty"`                         // since log version 9
+	Added         uint64                 `protobuf:"varint,14,opt,name=added,proto3" json:"added,omitempty"`                             // the index of the entry that completed it; since log version 9
+	Holes         int64                  `protobuf:"varint,15,opt,name=holes,proto3" json:"holes,omitempty"`                             // since log version 10
+	NeedsHoles    bool                   `protobuf:"varint,16,opt,name=needs_holes,json=needsHoles,proto3" json:"needs_holes,omitempty"` // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16226,6 +16236,20 @@ func (x *Blob) GetAdded() uint64 {
 		return x.Added
 	}
 	return 0
+}
+
+func (x *Blob) GetHoles() int64 {
+	if x != nil {
+		return x.Holes
+	}
+	return 0
+}
+
+func (x *Blob) GetNeedsHoles() bool {
+	if x != nil {
+		return x.NeedsHoles
+	}
+	return false
 }
 
 // Backup is the record of a backup; see state.Backup. Since log version 9.
@@ -17746,6 +17770,7 @@ type LayerPiece struct {
 	DiffId        string                 `protobuf:"bytes,2,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"` // as in ImageManifest.Layer
 	Unpacked      int64                  `protobuf:"varint,3,opt,name=unpacked,proto3" json:"unpacked,omitempty"`
 	TarBytes      int64                  `protobuf:"varint,4,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"`
+	Holes         int64                  `protobuf:"varint,5,opt,name=holes,proto3" json:"holes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17804,6 +17829,13 @@ func (x *LayerPiece) GetUnpacked() int64 {
 func (x *LayerPiece) GetTarBytes() int64 {
 	if x != nil {
 		return x.TarBytes
+	}
+	return 0
+}
+
+func (x *LayerPiece) GetHoles() int64 {
+	if x != nil {
+		return x.Holes
 	}
 	return 0
 }
@@ -17910,9 +17942,10 @@ type ImageManifest_Layer struct {
 	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Digest        string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`                      // of these bytes
 	DiffId        string                 `protobuf:"bytes,4,opt,name=diff_id,json=diffId,proto3" json:"diff_id,omitempty"`        // the digest of the tar
-	Unpacked      int64                  `protobuf:"varint,5,opt,name=unpacked,proto3" json:"unpacked,omitempty"`                 // about how many bytes its files need on a disk
+	Unpacked      int64                  `protobuf:"varint,5,opt,name=unpacked,proto3" json:"unpacked,omitempty"`                 // about how many bytes its files need on a disk if their holes are filled
 	Content       string                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`                    // the digest under which its owner has stored it
 	TarBytes      int64                  `protobuf:"varint,7,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"` // the size of the tar; 0 if the layer is compressed with gzip
+	Holes         int64                  `protobuf:"varint,8,opt,name=holes,proto3" json:"holes,omitempty"`                       // how many bytes of unpacked are holes; agents before log version 10 fill them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17996,6 +18029,13 @@ func (x *ImageManifest_Layer) GetTarBytes() int64 {
 	return 0
 }
 
+func (x *ImageManifest_Layer) GetHoles() int64 {
+	if x != nil {
+		return x.Holes
+	}
+	return 0
+}
+
 var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
@@ -18064,7 +18104,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xc0\x13\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xec\x13\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -18137,7 +18177,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fimage_digest\x18t \x01(\tR\vimageDigest\x12%\n" +
 	"\x0eimage_platform\x18u \x01(\tR\rimagePlatform\x12 \n" +
 	"\vimage_saved\x18\xc8\x01 \x01(\bR\n" +
-	"imageSaved\x12+\n" +
+	"imageSaved\x12*\n" +
+	"\x11image_needs_holes\x18v \x01(\bR\x0fimageNeedsHoles\x12+\n" +
 	"\x11pause_at_deadline\x18\xc9\x01 \x01(\bR\x0fpauseAtDeadline\x12 \n" +
 	"\vauto_resume\x18\xca\x01 \x01(\bR\n" +
 	"autoResume\x12&\n" +
@@ -19381,7 +19422,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\arefusal\x18\x03 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\"5\n" +
 	"\x0eDiscardRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\x0f\n" +
-	"\rDiscardAnswer\"\xe8\x02\n" +
+	"\rDiscardAnswer\"\x9f\x03\n" +
 	"\x04Blob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -19398,7 +19439,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04lost\x18\v \x01(\bR\x04lost\x12\x1b\n" +
 	"\ttar_bytes\x18\f \x01(\x03R\btarBytes\x12\x18\n" +
 	"\achanges\x18\r \x01(\bR\achanges\x12\x14\n" +
-	"\x05added\x18\x0e \x01(\x04R\x05added\"\x85\x02\n" +
+	"\x05added\x18\x0e \x01(\x04R\x05added\x12\x14\n" +
+	"\x05holes\x18\x0f \x01(\x03R\x05holes\x12\x1f\n" +
+	"\vneeds_holes\x18\x10 \x01(\bR\n" +
+	"needsHoles\"\x85\x02\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x0e\n" +
@@ -19499,10 +19543,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tBlobPiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x1b\n" +
 	"\aBlobIDs\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\x90\x02\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xa6\x02\n" +
 	"\rImageManifest\x12\x16\n" +
 	"\x06config\x18\x01 \x01(\fR\x06config\x123\n" +
-	"\x06layers\x18\x02 \x03(\v2\x1b.ecs.v1.ImageManifest.LayerR\x06layers\x1a\xb1\x01\n" +
+	"\x06layers\x18\x02 \x03(\v2\x1b.ecs.v1.ImageManifest.LayerR\x06layers\x1a\xc7\x01\n" +
 	"\x05Layer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x16\n" +
@@ -19510,7 +19554,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\adiff_id\x18\x04 \x01(\tR\x06diffId\x12\x1a\n" +
 	"\bunpacked\x18\x05 \x01(\x03R\bunpacked\x12\x18\n" +
 	"\acontent\x18\x06 \x01(\tR\acontent\x12\x1b\n" +
-	"\ttar_bytes\x18\a \x01(\x03R\btarBytes\"\x99\x02\n" +
+	"\ttar_bytes\x18\a \x01(\x03R\btarBytes\x12\x14\n" +
+	"\x05holes\x18\b \x01(\x03R\x05holes\"\x99\x02\n" +
 	"\vSaveRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
 	"\x04zstd\x18\x02 \x01(\bR\x04zstd\x12\x1d\n" +
@@ -19537,13 +19582,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x16\n" +
 	"\x06config\x18\x03 \x01(\fR\x06config\x12\x1a\n" +
 	"\bincluded\x18\x04 \x01(\bR\bincluded\x12\x16\n" +
-	"\x06layers\x18\x05 \x03(\tR\x06layers\"r\n" +
+	"\x06layers\x18\x05 \x03(\tR\x06layers\"\x88\x01\n" +
 	"\n" +
 	"LayerPiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x17\n" +
 	"\adiff_id\x18\x02 \x01(\tR\x06diffId\x12\x1a\n" +
 	"\bunpacked\x18\x03 \x01(\x03R\bunpacked\x12\x1b\n" +
-	"\ttar_bytes\x18\x04 \x01(\x03R\btarBytes\"Z\n" +
+	"\ttar_bytes\x18\x04 \x01(\x03R\btarBytes\x12\x14\n" +
+	"\x05holes\x18\x05 \x01(\x03R\x05holes\"Z\n" +
 	"\x0eNetworkRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12#\n" +
 	"\rhosts_version\x18\x02 \x01(\x04R\fhostsVersion\"I\n" +
