@@ -137,13 +137,7 @@ func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver,
 	if err != nil {
 		return err
 	}
-	base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
-	for _, l := range origin.Layers {
-		if q.GetZstd() {
-			base.Layers = append(base.Layers, l.Content)
-		}
-	}
-	if err := send(&ecsv1.SavedPiece{Base: base}); err != nil {
+	if err := send(&ecsv1.SavedPiece{Base: baseOf(q, origin)}); err != nil {
 		return err
 	}
 	zip := packed.NewWriter(packed.Sender(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) }), q.GetZstd())

@@ -74,6 +74,19 @@ func (c *changes) Freeze() int64 { return c.last.GetFreeze() }
 // Layers implements images.Changes.
 func (c *changes) Layers() []string { return c.last.GetLayers() }
 
+// Describe returns the layers and the size of the image of the task's live attempt.
+func (s Saves) Describe(ctx context.Context, t *task.Task) (*ecsv1.SavedBase, error) {
+	client, request, err := s.to(t)
+	if err != nil {
+		return nil, err
+	}
+	base, err := client.Describe(ctx, request)
+	if err != nil {
+		return nil, saveError(err)
+	}
+	return base, nil
+}
+
 // Base returns the files of the image of the task's live attempt.
 func (s Saves) Base(ctx context.Context, t *task.Task) (io.Reader, error) {
 	client, request, err := s.to(t)

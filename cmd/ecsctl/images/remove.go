@@ -35,9 +35,10 @@ func imagesRemove(e *cli.Env) *cobra.Command {
 }
 
 func imagesPrune(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "prune", Short: "Remove the layers that unfinished pushes have left", Args: cli.NoArgs,
-		Long: "Remove your layers that belong to no image, because their push has not finished. They are\n" +
-			"otherwise kept for six hours, so that the next push need not send them. No image is removed.",
+	c := &cobra.Command{Use: "prune", Short: "Remove the layers that belong to no image", Args: cli.NoArgs,
+		Long: "Remove your layers that belong to no image. Layers of an unfinished push are otherwise kept for\n" +
+			"six hours, so that the next push need not send them. The large image of a sandbox is stored before\n" +
+			"the sandbox's first save, to make that save quick. No image is removed, and no sandbox loses files.",
 		Example: "  ecsctl images prune"}
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.PrunedLayers, error) {
 		pruned, err := client.PruneLayers(ctx)

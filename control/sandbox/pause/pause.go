@@ -21,6 +21,7 @@ import (
 	"ecs/control/store/images"
 	"ecs/internal/task"
 	"ecs/internal/wait"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 const (
@@ -38,6 +39,7 @@ var errUnreported = &task.Error{Code: task.CodeUnknown, Message: "the files of t
 type Agents interface {
 	images.Agents
 	Suspend(ctx context.Context, t *task.Task, since images.Since, unusedFor time.Duration) (relay.Suspension, error)
+	Describe(ctx context.Context, t *task.Task) (*ecsv1.SavedBase, error)
 	Unused(ctx context.Context, t *task.Task) (time.Duration, error)
 	Use(ctx context.Context, t *task.Task)
 }

@@ -17694,6 +17694,7 @@ type SavedBase struct {
 	Config        []byte                 `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`      // the member "config" of the image's OCI configuration, as JSON
 	Included      bool                   `protobuf:"varint,4,opt,name=included,proto3" json:"included,omitempty"` // the layer has all files of the container, and so needs no image below it
 	Layers        []string               `protobuf:"bytes,5,rep,name=layers,proto3" json:"layers,omitempty"`      // digests for the image's layers, the lowest first; none if only Saves.Base can send its files
+	Bytes         int64                  `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`       // the size of the files in those layers; only Saves.Describe sets it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17761,6 +17762,13 @@ func (x *SavedBase) GetLayers() []string {
 		return x.Layers
 	}
 	return nil
+}
+
+func (x *SavedBase) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
 }
 
 // LayerPiece is a message of Saves.Layer. Only the last one has the fields that follow data.
@@ -19576,13 +19584,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
 	"\x06freeze\x18\x03 \x01(\x03R\x06freeze\x12\x17\n" +
 	"\x06layers\x18\xfa\x01 \x03(\tR\x06layers\x12\x1d\n" +
-	"\tunchanged\x18\xfb\x01 \x01(\bR\tunchanged\"\x83\x01\n" +
+	"\tunchanged\x18\xfb\x01 \x01(\bR\tunchanged\"\x99\x01\n" +
 	"\tSavedBase\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x16\n" +
 	"\x06config\x18\x03 \x01(\fR\x06config\x12\x1a\n" +
 	"\bincluded\x18\x04 \x01(\bR\bincluded\x12\x16\n" +
-	"\x06layers\x18\x05 \x03(\tR\x06layers\"\x88\x01\n" +
+	"\x06layers\x18\x05 \x03(\tR\x06layers\x12\x14\n" +
+	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"\x88\x01\n" +
 	"\n" +
 	"LayerPiece\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x17\n" +

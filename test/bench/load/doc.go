@@ -92,8 +92,9 @@
 //     Each image has its own repository and ten layers of its own: busybox, and nine of 100 KiB. The registry requires
 //     a token, and waits 50 ms before each response, also for a token. Opening a connection has no delay and no TLS.
 //
-// The first pause of the large image misses its target because it needs 22 s of CPU time: 8.7 s for zstd, 6.8 s for
-// two SHA-256 digests, and 5.6 s for I/O.
+// The first pause of the large image is timed twice. A sandbox with periodic saves runs for 20 s before its pause, and
+// its image is stored meanwhile. For a sandbox without them, the pause itself stores the image. That takes twice the
+// CPU time of `zstd -1`: 3.7 s to compress, 0.9 s for two SHA-256 digests, and 2 s to read, send and write.
 //
 // `images` needs root, 30 GiB of disk space and half an hour. It pushes new layers in each of 3 rounds. With the
 // containerd image store, `docker push` only copies layers that the build has already compressed. `ecsctl images

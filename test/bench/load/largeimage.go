@@ -50,6 +50,8 @@ type largeImageJob struct {
 
 	Rounds       int // of the short steps
 	SettleWithin time.Duration
+	// WorkBeforePause is how long the sandbox with periodic saves runs before its first pause.
+	WorkBeforePause time.Duration
 }
 
 // measureImageParts measures each selected one of imageParts on each selected kind of engine,
@@ -66,6 +68,8 @@ func measureImageParts(ctx context.Context, o options, rep *report) error {
 	job := largeImageJob{Bin: o.bin, Port: o.port, Image: images.Large, Rounds: 5, SettleWithin: 10 * time.Second}
 	if o.quick {
 		job.Image, job.Rounds, job.SettleWithin = images.Busybox, 3, 0
+	} else {
+		job.WorkBeforePause = 20 * time.Second
 	}
 	for _, part := range imageParts {
 		if !o.wants(part.name) {

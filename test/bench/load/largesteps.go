@@ -104,7 +104,9 @@ func (b *largeBench) pull(ctx context.Context) error {
 func (b *largeBench) pauses(ctx context.Context) error {
 	b.do(ctx, b.cacheArchive())
 	b.zstd = b.time(ctx, b.sh(`zstd -1 -T0 <"$ARCHIVE" >/dev/null`))
-	b.do(ctx, b.open(b.image))
+	b.do(ctx, b.openAndWork)
+	b.row("first pause with periodic saves", b.timeAndWeigh(ctx, b.pause), "zstd -1", b.zstd, 2)
+	b.do(ctx, b.deleteSandbox, b.open(b.image))
 	b.row("first pause of its sandbox", b.timeAndWeigh(ctx, b.pause), "zstd -1", b.zstd, 2)
 	first := b.timeAndWeigh(ctx, b.resume)
 
@@ -226,6 +228,23 @@ func (b *largeBench) open(image string) step {
 		}
 		return b.box.WriteFile(ctx, "/"+b.box.ID(), []byte("hi\n"))
 	}
+}
+
+// openAndWork starts a sandbox with periodic saves, and uses it for job.WorkBeforePause. That is shorter than the time
+// until its first periodic save.
+func (b *largeBench) openAndWork(ctx context.Context) (err error) {
+	every := api.Duration(5 * time.Minute)
+	request := api.TaskRequest{Image: b.image, SaveEvery: &every, Resources: api.Resources{Memory: 64 << 20}}
+	b.box, err = b.cluster.api.OpenSandbox(ctx, request)
+	if err != nil {
+		return err
+	}
+	return expectHi(ctx, b.box, "sh", "-c", fmt.Sprintf("sleep %.0f; echo hi | tee /new", b.job.WorkBeforePause.Seconds()))
+}
+
+// deleteSandbox ends the latest sandbox. Its stored image goes with it, so the next pause is a first pause again.
+func (b *largeBench) deleteSandbox(ctx context.Context) error {
+	return b.sh("ecsctl kill %s", b.box.ID())(ctx)
 }
 
 func (b *largeBench) pause(ctx context.Context) error {

@@ -108,3 +108,8 @@ func (s *FakeSaves) Unused(context.Context, *task.Task) (time.Duration, error) {
 
 // Use implements pause.Agents.
 func (s *FakeSaves) Use(context.Context, *task.Task) {}
+
+// Describe implements pause.Agents. Every image is empty, so none is stored early.
+func (s *FakeSaves) Describe(context.Context, *task.Task) (*ecsv1.SavedBase, error) {
+	return new(ecsv1.SavedBase), nil
+}

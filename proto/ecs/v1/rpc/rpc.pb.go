@@ -73,12 +73,13 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x05Blobs\x126\n" +
 	"\bManifest\x12\x13.ecs.v1.BlobRequest\x1a\x15.ecs.v1.ImageManifest\x120\n" +
 	"\x04Read\x12\x13.ecs.v1.BlobRequest\x1a\x11.ecs.v1.BlobPiece0\x01\x12,\n" +
-	"\bExisting\x12\x0f.ecs.v1.BlobIDs\x1a\x0f.ecs.v1.BlobIDs2\xc4\x02\n" +
+	"\bExisting\x12\x0f.ecs.v1.BlobIDs\x1a\x0f.ecs.v1.BlobIDs2\xf8\x02\n" +
 	"\x05Saves\x124\n" +
 	"\aChanges\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece0\x01\x126\n" +
 	"\aSuspend\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.SavedPiece(\x010\x01\x123\n" +
 	"\x06Unused\x12\x13.ecs.v1.SaveRequest\x1a\x14.ecs.v1.UnusedAnswer\x122\n" +
-	"\x03Use\x12\x13.ecs.v1.SaveRequest\x1a\x14.ecs.v1.UnusedAnswer0\x01\x120\n" +
+	"\x03Use\x12\x13.ecs.v1.SaveRequest\x1a\x14.ecs.v1.UnusedAnswer0\x01\x122\n" +
+	"\bDescribe\x12\x13.ecs.v1.SaveRequest\x1a\x11.ecs.v1.SavedBase\x120\n" +
 	"\x04Base\x12\x13.ecs.v1.SaveRequest\x1a\x11.ecs.v1.BlobPiece0\x01\x122\n" +
 	"\x05Layer\x12\x13.ecs.v1.SaveRequest\x1a\x12.ecs.v1.LayerPiece0\x01B\x1aZ\x18ecs/proto/ecs/v1/rpc;rpcb\x06proto3"
 
@@ -143,7 +144,8 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.BlobPiece)(nil),              // 57: ecs.v1.BlobPiece
 	(*v1.SavedPiece)(nil),             // 58: ecs.v1.SavedPiece
 	(*v1.UnusedAnswer)(nil),           // 59: ecs.v1.UnusedAnswer
-	(*v1.LayerPiece)(nil),             // 60: ecs.v1.LayerPiece
+	(*v1.SavedBase)(nil),              // 60: ecs.v1.SavedBase
+	(*v1.LayerPiece)(nil),             // 61: ecs.v1.LayerPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -180,46 +182,48 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	29, // 31: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
 	29, // 32: ecs.v1.rpc.Saves.Unused:input_type -> ecs.v1.SaveRequest
 	29, // 33: ecs.v1.rpc.Saves.Use:input_type -> ecs.v1.SaveRequest
-	29, // 34: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	29, // 35: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
-	30, // 36: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	31, // 37: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	32, // 38: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
-	33, // 39: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	34, // 40: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	35, // 41: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	36, // 42: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	37, // 43: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	38, // 44: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	39, // 45: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	40, // 46: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	41, // 47: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	42, // 48: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	43, // 49: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	44, // 50: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	45, // 51: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	46, // 52: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	47, // 53: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	48, // 54: ecs.v1.rpc.Attach.FilesUnavailable:output_type -> ecs.v1.FilesUnavailableAnswer
-	19, // 55: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	49, // 56: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	50, // 57: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	51, // 58: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
-	52, // 59: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
-	53, // 60: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	54, // 61: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	55, // 62: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	56, // 63: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	57, // 64: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	28, // 65: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	58, // 66: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	58, // 67: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	59, // 68: ecs.v1.rpc.Saves.Unused:output_type -> ecs.v1.UnusedAnswer
-	59, // 69: ecs.v1.rpc.Saves.Use:output_type -> ecs.v1.UnusedAnswer
-	57, // 70: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	60, // 71: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
-	36, // [36:72] is the sub-list for method output_type
-	0,  // [0:36] is the sub-list for method input_type
+	29, // 34: ecs.v1.rpc.Saves.Describe:input_type -> ecs.v1.SaveRequest
+	29, // 35: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	29, // 36: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
+	30, // 37: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	31, // 38: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	32, // 39: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	33, // 40: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	34, // 41: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	35, // 42: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	36, // 43: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	37, // 44: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	38, // 45: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	39, // 46: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	40, // 47: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	41, // 48: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	42, // 49: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	43, // 50: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	44, // 51: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	45, // 52: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	46, // 53: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	47, // 54: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	48, // 55: ecs.v1.rpc.Attach.FilesUnavailable:output_type -> ecs.v1.FilesUnavailableAnswer
+	19, // 56: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	49, // 57: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	50, // 58: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	51, // 59: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
+	52, // 60: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
+	53, // 61: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	54, // 62: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	55, // 63: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	56, // 64: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	57, // 65: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	28, // 66: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	58, // 67: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	58, // 68: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	59, // 69: ecs.v1.rpc.Saves.Unused:output_type -> ecs.v1.UnusedAnswer
+	59, // 70: ecs.v1.rpc.Saves.Use:output_type -> ecs.v1.UnusedAnswer
+	60, // 71: ecs.v1.rpc.Saves.Describe:output_type -> ecs.v1.SavedBase
+	57, // 72: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	61, // 73: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
+	37, // [37:74] is the sub-list for method output_type
+	0,  // [0:37] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

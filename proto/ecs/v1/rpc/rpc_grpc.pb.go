@@ -2024,12 +2024,13 @@ var Blobs_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Saves_Changes_FullMethodName = "/ecs.v1.rpc.Saves/Changes"
-	Saves_Suspend_FullMethodName = "/ecs.v1.rpc.Saves/Suspend"
-	Saves_Unused_FullMethodName  = "/ecs.v1.rpc.Saves/Unused"
-	Saves_Use_FullMethodName     = "/ecs.v1.rpc.Saves/Use"
-	Saves_Base_FullMethodName    = "/ecs.v1.rpc.Saves/Base"
-	Saves_Layer_FullMethodName   = "/ecs.v1.rpc.Saves/Layer"
+	Saves_Changes_FullMethodName  = "/ecs.v1.rpc.Saves/Changes"
+	Saves_Suspend_FullMethodName  = "/ecs.v1.rpc.Saves/Suspend"
+	Saves_Unused_FullMethodName   = "/ecs.v1.rpc.Saves/Unused"
+	Saves_Use_FullMethodName      = "/ecs.v1.rpc.Saves/Use"
+	Saves_Describe_FullMethodName = "/ecs.v1.rpc.Saves/Describe"
+	Saves_Base_FullMethodName     = "/ecs.v1.rpc.Saves/Base"
+	Saves_Layer_FullMethodName    = "/ecs.v1.rpc.Saves/Layer"
 )
 
 // SavesClient is the client API for Saves service.
@@ -2050,6 +2051,8 @@ type SavesClient interface {
 	Unused(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (*v1.UnusedAnswer, error)
 	// Use keeps the attempt in use until the caller ends the call. It sends nothing.
 	Use(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.UnusedAnswer], error)
+	// Describe returns what Changes sends first, but neither freezes the container nor reads its changes.
+	Describe(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (*v1.SavedBase, error)
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.BlobPiece], error)
 	// Layer sends some layers of that image as one, with the trailer of a stored layer, so that no control node has to unpack it.
@@ -2125,6 +2128,16 @@ func (c *savesClient) Use(ctx context.Context, in *v1.SaveRequest, opts ...grpc.
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Saves_UseClient = grpc.ServerStreamingClient[v1.UnusedAnswer]
 
+func (c *savesClient) Describe(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (*v1.SavedBase, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.SavedBase)
+	err := c.cc.Invoke(ctx, Saves_Describe_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *savesClient) Base(ctx context.Context, in *v1.SaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.BlobPiece], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Saves_ServiceDesc.Streams[3], Saves_Base_FullMethodName, cOpts...)
@@ -2181,6 +2194,8 @@ type SavesServer interface {
 	Unused(context.Context, *v1.SaveRequest) (*v1.UnusedAnswer, error)
 	// Use keeps the attempt in use until the caller ends the call. It sends nothing.
 	Use(*v1.SaveRequest, grpc.ServerStreamingServer[v1.UnusedAnswer]) error
+	// Describe returns what Changes sends first, but neither freezes the container nor reads its changes.
+	Describe(context.Context, *v1.SaveRequest) (*v1.SavedBase, error)
 	// Base sends all files of the image from which the attempt's container was started.
 	Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error
 	// Layer sends some layers of that image as one, with the trailer of a stored layer, so that no control node has to unpack it.
@@ -2206,6 +2221,9 @@ func (UnimplementedSavesServer) Unused(context.Context, *v1.SaveRequest) (*v1.Un
 }
 func (UnimplementedSavesServer) Use(*v1.SaveRequest, grpc.ServerStreamingServer[v1.UnusedAnswer]) error {
 	return status.Error(codes.Unimplemented, "method Use not implemented")
+}
+func (UnimplementedSavesServer) Describe(context.Context, *v1.SaveRequest) (*v1.SavedBase, error) {
+	return nil, status.Error(codes.Unimplemented, "method Describe not implemented")
 }
 func (UnimplementedSavesServer) Base(*v1.SaveRequest, grpc.ServerStreamingServer[v1.BlobPiece]) error {
 	return status.Error(codes.Unimplemented, "method Base not implemented")
@@ -2281,6 +2299,24 @@ func _Saves_Use_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Saves_UseServer = grpc.ServerStreamingServer[v1.UnusedAnswer]
 
+func _Saves_Describe_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.SaveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SavesServer).Describe(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Saves_Describe_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SavesServer).Describe(ctx, req.(*v1.SaveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Saves_Base_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(v1.SaveRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -2313,6 +2349,10 @@ var Saves_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Unused",
 			Handler:    _Saves_Unused_Handler,
+		},
+		{
+			MethodName: "Describe",
+			Handler:    _Saves_Describe_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
