@@ -77,18 +77,27 @@ func newResizer(o Options) (*resizer, error) {
 	if _, err := os.Stat(filepath.Join(o.Dir, recordFile)); err != nil {
 		return nil, fmt.Errorf("no cluster in %s (`ecsctl dev up --dir %s` starts one): %w", o.Dir, shellescape.Quote(o.Dir), err)
 	}
-	lock, err := os.Open(o.Dir)
+	lock, err := lockDir(o.Dir)
 	if err != nil {
 		return nil, err
-	}
-	if err := tryLock(lock); err != nil {
-		return nil, errors.Join(fmt.Errorf("another process is changing the cluster in %s: %w", o.Dir, err), lock.Close())
 	}
 	c, err := open(o.Dir)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return &resizer{c, o, lock}, nil
+}
+
+// lockDir keeps other processes from changing the cluster in dir, until the file is closed.
+func lockDir(dir string) (*os.File, error) {
+	lock, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := tryLock(lock); err != nil {
+		return nil, errors.Join(fmt.Errorf("another process is changing the cluster in %s: %w", dir, err), lock.Close())
+	}
+	return lock, nil
 }
 
 // add starts one node and waits until it has joined.
@@ -161,9 +170,7 @@ func (c *cluster) planOne(role, zone string) (node, error) {
 			last = max(last, number)
 		}
 		if n.Role == roleControl {
-			_, port, _ := strings.Cut(n.HTTP, ":")
-			number, _ := strconv.Atoi(port)
-			httpPort = max(httpPort, number)
+			httpPort = max(httpPort, portOf(n.HTTP))
 		}
 		zones[n.Zone] += 0
 		if n.Role == role {

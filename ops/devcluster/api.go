@@ -158,7 +158,7 @@ func (c clusterAPI) seesAgents(ctx context.Context, n node) error {
 		}
 	}
 	for _, a := range c.nodes {
-		if a.Role == roleAgent && seen[a.ID] != "ready" {
+		if a.Role == roleAgent && seen[a.ID] != "ready" && seen[a.ID] != "draining" { // A drain outlasts a restart.
 			seen[a.ID] = cmp.Or(seen[a.ID], "it has not registered")
 			return &notReady{a, errors.New(seen[a.ID])}
 		}

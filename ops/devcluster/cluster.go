@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/oklog/ulid/v2"
 
 	"ecs/internal/atomicfile"
@@ -59,6 +58,8 @@ type cluster struct {
 	Fenced     bool   `json:"fenced"`   // each agent has a fence, which requires root
 	Limited    bool   `json:"limited,omitempty"`
 	TLS        bool   `json:"tls,omitempty"`
+	// Flags is as in Options. Records up to release 1.4.0 lack it.
+	Flags map[string]string `json:"flags,omitempty"`
 	// Settings also apply to nodes that are added later.
 	Settings overrides `json:"settings,omitempty"`
 	// WebhookAllow is as in Options.
@@ -116,7 +117,7 @@ func plan(o Options) (*cluster, error) {
 	}
 	credentials := clusterfiles.NewCredentials()
 	c := &cluster{dir: o.Dir, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
-		Key: credentials.Key, Secret: credentials.Secret, TLS: o.TLS, Settings: o.Settings,
+		Key: credentials.Key, Secret: credentials.Secret, TLS: o.TLS, Settings: o.Settings, Flags: o.Flags,
 		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits, CompareInterval: o.CompareInterval, WebhookAllow: o.WebhookAllow,
 		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount, Runtime: o.Runtime,
 			Starts:          max(1, engineStarts/max(1, o.Agents)),
@@ -192,20 +193,8 @@ func checkDir(dir string) error {
 	return nil
 }
 
-// usedDirectory returns an error that describes the content of a directory, with a
-// remedy.
 func usedDirectory(dir string) error {
-	c, err := open(dir)
-	if err != nil {
-		return fmt.Errorf("%s is not empty: choose another directory with --dir", dir)
-	}
-	all := c.processes(c.Nodes...)
-	running, err := all.running()
-	if err != nil || len(running) == 0 {
-		return fmt.Errorf("%s contains a cluster that is not running: remove it with `ecsctl dev down --dir %s`, or choose another directory with --dir", dir, shellescape.Quote(dir))
-	}
-	return fmt.Errorf("the cluster in %s is already running (%d of %d processes): see `ecsctl dev status --dir %s`, stop it with `ecsctl dev down --dir %s`, or choose another directory with --dir",
-		dir, len(running), len(all), shellescape.Quote(dir), shellescape.Quote(dir))
+	return fmt.Errorf("%s is not empty: choose another directory with --dir", dir)
 }
 
 // realDir returns the canonical path of a directory, with links resolved as far as it

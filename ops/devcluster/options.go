@@ -69,6 +69,10 @@ type Options struct {
 	MaxResult api.Size
 	// CompareInterval is the time between comparisons of the control nodes' states; default: theirs.
 	CompareInterval time.Duration
+	// Flags has the values of the flags that these options come from, by name, and Given names those that the
+	// user has set. A cluster that starts again refuses other values than those it was created with.
+	Flags map[string]string
+	Given []string
 	// Within is how long it may take until the cluster is ready; default 60s.
 	Within time.Duration
 	// Progress, if not nil, receives progress messages.

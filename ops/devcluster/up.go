@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
 	"ecs/internal/wait"
 )
 
 // Up starts a cluster and returns once every node is ready. If that fails or ctx ends
-// first, it removes everything.
+// first, it removes everything. If the directory has a cluster already, Up starts that one
+// again instead, and never removes its data.
 func Up(ctx context.Context, o Options) (*Status, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -18,6 +21,9 @@ func Up(ctx context.Context, o Options) (*Status, error) {
 	}
 	if err := o.validate(); err != nil {
 		return nil, err
+	}
+	if _, err := os.Stat(filepath.Join(o.Dir, recordFile)); err == nil {
+		return upAgain(ctx, o)
 	}
 	c, err := plan(o)
 	if err != nil {
@@ -30,6 +36,11 @@ func Up(ctx context.Context, o Options) (*Status, error) {
 	if err := c.claim(); err != nil {
 		return nil, err
 	}
+	lock, err := lockDir(c.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
 	if err = c.bringUp(ctx, o); err == nil {
 		if o.Agents > 0 && c.api().withoutNetwork(ctx) {
 			o.say("the agents offer no network to tasks: run as root")
@@ -68,7 +79,12 @@ func (c *cluster) bringUp(ctx context.Context, o Options) error {
 	if !c.Fenced && o.Agents > 0 {
 		o.say("the agents have no outer fence (ecs-fence): run as root")
 	}
-	if err := c.processes(c.Nodes...).start(o.Binaries, len(c.Nodes)); err != nil {
+	return c.start(ctx, o, c.processes(c.Nodes...))
+}
+
+// start starts some processes, and waits until the whole cluster is ready.
+func (c *cluster) start(ctx context.Context, o Options, processes group) error {
+	if err := processes.start(o.Binaries, len(c.Nodes)); err != nil {
 		return err
 	}
 	ready, cancel := context.WithTimeout(ctx, o.Within)

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ecs/cmd/ecsctl/contexts"
 	"ecs/cmd/ecsctl/internal/cli"
@@ -38,6 +40,8 @@ func devUp(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "up", Short: "Start a cluster and wait until every node is ready", Args: cli.NoArgs,
 		Long: "The nodes have the settings of a new installation, but no rate limits, and they share this machine.\n" +
 			"With --tls they serve HTTPS and HTTP/2, as an installation does.\n\n" +
+			"If --dir has a cluster already, as after a reboot, its stopped processes start again with their data\n" +
+			"and settings. Only --http-port can change then.\n\n" +
 			"--set passes a setting that `ecs-control --help`, `ecs-agent --help` or `ecs-fence --help` lists.\n" +
 			"Separate the entries of a list with commas, because a later --set of the same name replaces an earlier one.\n" +
 			"A relative path starts in the node's own directory. Nodes that `ecsctl dev add` starts get the settings too.",
@@ -77,6 +81,7 @@ func devUp(e *cli.Env) *cobra.Command {
 			}
 			o.Settings = append(o.Settings, setting)
 		}
+		noteFlags(&o, c)
 		o.Progress = e.Stderr
 		status, err := devcluster.Up(ctx, o)
 		if err != nil {
@@ -91,6 +96,20 @@ func devUp(e *cli.Env) *cobra.Command {
 			contexts.SayOverridden(e)
 		}
 		return printDev(e, status, *json)
+	})
+}
+
+// noteFlags sets Flags and Given to the flags that describe the cluster.
+func noteFlags(o *devcluster.Options, c *cobra.Command) {
+	o.Flags = make(map[string]string)
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if slices.Contains([]string{"dir", "json", "within", "help"}, f.Name) {
+			return
+		}
+		o.Flags[f.Name] = f.Value.String()
+		if f.Changed {
+			o.Given = append(o.Given, f.Name)
+		}
 	})
 }
 
@@ -176,7 +195,8 @@ func devStatus(e *cli.Env) *cobra.Command {
 			return err
 		}
 		if missing := status.Missing(); len(missing) > 0 {
-			return fmt.Errorf("these are not running: %s", strings.Join(missing, ", "))
+			return fmt.Errorf("these are not running: %s; `ecsctl dev up --dir %s` starts them",
+				strings.Join(missing, ", "), shellescape.Quote(dir))
 		}
 		return nil
 	})
