@@ -45,3 +45,31 @@ func TestLeaveChoosesByRole(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaveWithForceWaitsForTheLeasesOfALostAgent(t *testing.T) {
+	// Each look at the agent finds it one step further.
+	steps := []api.Node{{Status: "ready"}, {Status: "ready"}, {Status: "lost", Attempts: 2}, {Status: "lost"}}
+	removed := false
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method == http.MethodPost && len(steps) > 1:
+			clitest.Problem(w, http.StatusConflict, api.CodeMembership)
+		case r.Method == http.MethodPost:
+			removed = true
+			json.NewEncoder(w).Encode(api.Leaving{Node: "a3", Role: api.NodeAgent, Detail: "agent a3 is removed"})
+		case r.URL.Path == "/v2/tasks":
+			json.NewEncoder(w).Encode(api.TaskList{})
+		case removed:
+			clitest.Problem(w, http.StatusNotFound, api.CodeNotFound)
+		default:
+			json.NewEncoder(w).Encode(steps[0])
+			steps = steps[min(1, len(steps)-1):]
+		}
+	}))
+	defer s.Close()
+	i := invoke(nil, "ECS_ENDPOINT="+s.URL)
+	status := i.Run(strings.Fields("leave --node a3 --force"))
+	if out := i.Out.String(); status != cli.ExitOK || !strings.Contains(out, "leases of 2 tasks") || !strings.HasSuffix(out, "left\n") {
+		t.Errorf("got status %d, %q and %q, want it to wait and say why", status, out, i.Err)
+	}
+}

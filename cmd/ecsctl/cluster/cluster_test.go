@@ -8,6 +8,16 @@ import (
 	"ecs/proto/api"
 )
 
+func TestClusterStatusMarksAnOldState(t *testing.T) {
+	var out bytes.Buffer
+	if err := showCluster(&out, &api.Cluster{Applied: 8192, Stale: true, LastTerm: 4, LastIndex: 9000}); err != nil {
+		t.Fatal(err)
+	}
+	if got := out.String(); !strings.Contains(got, "may be old") || !strings.Contains(got, "term 4, index 9000") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
 func TestClusterStatusShowsVotersThatAreNotSeen(t *testing.T) {
 	c := &api.Cluster{Name: "dev", Leader: "1", Voters: []api.Voter{{ID: "1", Voter: true}, {ID: "2", Voter: true}},
 		Members: []api.Member{{ID: "1", Role: "control", Zone: "a"}, {ID: "9", Role: "agent", Zone: "b"}},
