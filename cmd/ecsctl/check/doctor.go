@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +17,9 @@ import (
 	"ecs/ops/enroll"
 	"ecs/proto/api"
 )
+
+// daemonWithin is how long this machine's control node may take to respond. One that hangs is passed over.
+const daemonWithin = 5 * time.Second
 
 // errFaults is the result of doctor when something does not work.
 var errFaults = errors.New("there are faults")
@@ -79,8 +83,10 @@ func Doctor(e *cli.Env) *cobra.Command {
 // for the one in the settings. The visitor says how users reach that cluster.
 func clusterToCheck(ctx context.Context, e *cli.Env) (*api.Client, doctor.Visitor, error) {
 	daemon := admin.NewClient(enroll.ControlDir)
+	asking, cancel := context.WithTimeout(ctx, daemonWithin)
+	defer cancel()
 	// Member is false without a leader. The socket is needed most then, because a restarted node accepts no API key.
-	if about, err := daemon.About(ctx); err == nil && (about.Member || about.Controls > 0) {
+	if about, err := daemon.About(asking); err == nil && (about.Member || about.Controls > 0) {
 		client, err := daemon.API()
 		// The node does not know whether its users come through a load balancer on the port of HTTPS.
 		balanced := strings.TrimRight(about.API, "0123456789") + "443"

@@ -26,7 +26,7 @@ func imagesRemove(e *cli.Env) *cobra.Command {
 				continue
 			}
 			failed = append(failed, fmt.Errorf("remove %s: %w", name, explained(err)))
-			if !errors.As(err, new(*api.Problem)) { // the cluster does not answer
+			if !cli.IsRefusal(err) {
 				break
 			}
 		}

@@ -51,13 +51,16 @@ func drainCommand(e *cli.Env, verb string, then func(context.Context, *api.Clien
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, names []string) error {
 		nodes := []api.Node{}
 		var faults []error
-		for _, name := range names {
+		for i, name := range names {
 			n, err := client.Drain(ctx, name, verb == "drain")
-			if err != nil {
-				faults = append(faults, fmt.Errorf("%s node %s: %w", verb, name, cli.WithListHint(err, cli.ListsNodes)))
+			if err == nil {
+				nodes = append(nodes, *n)
 				continue
 			}
-			nodes = append(nodes, *n)
+			faults = append(faults, fmt.Errorf("%s node %s: %w", verb, name, cli.WithListHint(err, cli.ListsNodes)))
+			if left := len(names) - i - 1; left > 0 && !cli.IsRefusal(err) {
+				return errors.Join(append(faults, fmt.Errorf("%d more nodes were not asked to %s", left, verb))...)
+			}
 		}
 		for i, n := range nodes {
 			if err := then(ctx, client, &nodes[i]); err != nil {

@@ -77,7 +77,7 @@ retried. If the secret has hosts, the requests of running tasks to these hosts f
 				continue
 			}
 			failed = append(failed, fmt.Errorf("remove %s: %w", name, explained(err)))
-			if !errors.As(err, new(*api.Problem)) || cli.IsUnknownRoute(err) { // the other names would fail in the same way
+			if !cli.IsRefusal(err) || cli.IsUnknownRoute(err) { // the other names would fail in the same way
 				break
 			}
 		}

@@ -33,7 +33,7 @@ func tasksRemove(e *cli.Env) *cobra.Command {
 			}
 			if err != nil {
 				faults = append(faults, fmt.Errorf("delete task %s: %w", id, cli.WithListHint(err, cli.ListsTasks)))
-				if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
+				if left := len(ids) - i - 1; left > 0 && !cli.IsRefusal(err) {
 					return errors.Join(append(faults, fmt.Errorf("%d more tasks were not deleted", left))...)
 				}
 				continue

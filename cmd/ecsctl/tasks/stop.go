@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -89,7 +88,7 @@ func changeAll(ctx context.Context, client *api.Client, ids []string, verb strin
 			continue
 		}
 		faults = append(faults, fmt.Errorf("%s task %s: %w", verb, id, cli.WithListHint(err, cli.ListsTasks)))
-		if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
+		if left := len(ids) - i - 1; left > 0 && !cli.IsRefusal(err) {
 			return tasks, append(faults, fmt.Errorf("%d more tasks were not asked to %s", left, verb))
 		}
 	}
@@ -107,17 +106,11 @@ func awaitAll(ctx context.Context, client *api.Client, tasks []api.Task) (faults
 			tasks[i] = *task
 			continue
 		}
-		if faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err)); !aboutOneTask(err) {
+		if faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err)); !cli.IsRefusal(err) {
 			break
 		}
 	}
 	return faults
-}
-
-// aboutOneTask reports whether the same request may succeed for another task.
-func aboutOneTask(err error) bool {
-	var refused *api.Problem
-	return errors.As(err, &refused) && refused.Status < http.StatusInternalServerError
 }
 
 // Wait is `ecsctl wait`, which prints exit codes as `docker wait` does.

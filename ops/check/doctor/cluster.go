@@ -19,7 +19,7 @@ import (
 func Cluster(client *api.Client, visitor Visitor) []Check {
 	var status *api.Cluster
 	controlNodes := func(ctx context.Context) []Finding {
-		c, err := client.Cluster(ctx)
+		c, err := askStatus(ctx, client)
 		if err != nil {
 			return []Finding{fault(`See "No leader" in the runbooks (ops/runbooks/README.md).`, "the cluster can't be checked: %v", err)}
 		}

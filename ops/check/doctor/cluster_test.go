@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ecs/proto/api"
 )
@@ -37,6 +39,33 @@ func TestAClusterThatGivesNoStatusIsAskedOnce(t *testing.T) {
 	}
 	if requests != 1 {
 		t.Errorf("the cluster was asked %d times, want once", requests)
+	}
+}
+
+// hangingHosts is a network on which only the host "alive" responds.
+type hangingHosts struct{}
+
+func (hangingHosts) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Host == "alive" {
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}")), Request: r}, nil
+	}
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestControlNodesThatHangDelayTheChecksByLessThanHalfAMinute(t *testing.T) {
+	for last, want := range map[string]string{"http://c": "has not responded", "http://alive": "sees no leader"} {
+		synctest.Test(t, func(t *testing.T) {
+			client, err := api.New([]string{"http://a", "http://b", last}, "key", "secret", api.WithTransport(hangingHosts{}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			found := Run(t.Context(), Cluster(client, Visitor{}))
+			if took := time.Since(began); took > 30*time.Second || !strings.Contains(found[0].Detail, want) {
+				t.Errorf("got %+v after %s, want %q", found, took, want)
+			}
+		})
 	}
 }
 

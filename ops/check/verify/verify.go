@@ -53,7 +53,8 @@ type Check struct {
 // checkTimeout limits each check.
 const checkTimeout = 2 * time.Minute
 
-// Run makes all checks in order and passes each result to tell.
+// Run makes all checks in order and passes each result to tell. It gives up as soon as the service does not respond
+// or has no leader, because each further check would wait and fail alike.
 func Run(ctx context.Context, t Target, tell func(Result)) error {
 	if t.HTTP == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
@@ -63,15 +64,22 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 	}
 	failed := 0
 	checks := checksOf(t)
-	for _, c := range checks {
+	suspect := true
+	for i, c := range checks {
 		if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if suspect {
+			if err := probe(ctx, t); err != nil {
+				return fmt.Errorf("%d of %d checks were not made: %w", len(checks)-i, len(checks), err)
+			}
 		}
 		limited, cancel := context.WithTimeout(ctx, checkTimeout)
 		began := time.Now()
 		err := c.run(limited)
 		cancel()
-		if err != nil && !errors.Is(err, ErrSkipped) {
+		suspect = err != nil && !errors.Is(err, ErrSkipped)
+		if suspect {
 			failed++
 		}
 		tell(Result{Check: c, Took: time.Since(began), Err: err})
@@ -80,6 +88,22 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 		return fmt.Errorf("%d of %d checks failed", failed, len(checks))
 	}
 	return nil
+}
+
+// probeTimeout is longer than a control node waits for a leader.
+const probeTimeout = 15 * time.Second
+
+// probe returns an error if the service is down. It asks for an unknown task, because only a leader can confirm
+// that a task does not exist.
+func probe(ctx context.Context, t Target) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	c := caller{t}
+	a, err := c.once(ctx, http.MethodGet, "/v2/tasks/no-such-task", "")
+	if err == nil && a.status >= http.StatusBadGateway {
+		err = fmt.Errorf("the service is unavailable: %d %s", a.status, short(a.body))
+	}
+	return err
 }
 
 // checksOf returns the checks for one run against a target. Later checks use the tasks, the node

@@ -100,6 +100,22 @@ func TestNothingIsCalledAfterTheContextEnds(t *testing.T) {
 	}
 }
 
+func TestTheChecksEndWhenTheServiceIsDown(t *testing.T) {
+	for _, working := range []int{0, 5} {
+		requests := 0
+		service := answers(func(*http.Request) (int, http.Header, string) {
+			if requests++; requests > working {
+				return http.StatusServiceUnavailable, nil, `{"code":"no_leader"}`
+			}
+			return http.StatusNotFound, nil, "{}"
+		})
+		err := Run(t.Context(), Target{Endpoint: "http://s", HTTP: &http.Client{Transport: service}}, func(Result) {})
+		if err == nil || !strings.Contains(err.Error(), "were not made") || requests > working+2 {
+			t.Errorf("got %v after %d requests, of which %d were served", err, requests, working)
+		}
+	}
+}
+
 // answers is a service without a network.
 type answers func(*http.Request) (status int, header http.Header, body string)
 

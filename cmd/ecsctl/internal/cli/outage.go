@@ -13,6 +13,13 @@ import (
 // usualPatience is how long api.Client keeps retrying a call before it returns an error.
 const usualPatience = 20 * time.Second
 
+// IsRefusal reports whether a working cluster has refused a request, so that the same request may succeed for another
+// name. After any other error, a command with several names should give up, because each name would wait and fail alike.
+func IsRefusal(err error) bool {
+	refusal, answered := errors.AsType[*api.Problem](err)
+	return answered && refusal.Status < http.StatusInternalServerError
+}
+
 // Outage lets a command wait for work that survives an outage of the control nodes.
 type Outage struct {
 	Work  string        // names the work in a message, as in "the task"
