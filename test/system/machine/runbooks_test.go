@@ -58,6 +58,17 @@ func (c *threeMachines) reader(t *testing.T) *runbook.Runner {
 	return r
 }
 
+// shutDownWithSandbox follows the runbook for a shutdown, and wants a sandbox to have its file afterwards.
+func (c *threeMachines) shutDownWithSandbox(r *runbook.Runner) {
+	m1 := c.machines[0]
+	box := m1.Run(c.use + "ecsctl run -d --idle " + images.Busybox)
+	m1.Run(c.use + "ecsctl exec " + box + " touch /kept")
+	r.Run("size.md", "Shut down and start the cluster")
+	c.ready()
+	m1.Await(within, c.use+"ecsctl exec "+box+" ls /kept")
+	m1.Run(c.use + "ecsctl kill " + box)
+}
+
 // runbooks runs the commands of the runbooks that need systemd or several machines, in an order
 // in which each finds the cluster as its page says. test/system runs the others.
 func (c *threeMachines) runbooks(r *runbook.Runner) {
@@ -69,6 +80,7 @@ func (c *threeMachines) runbooks(r *runbook.Runner) {
 	m1.Run(c.use + "mv /etc/ecs/backup.key /root; ecsctl cluster set 'object_store=" + objects.URL + "'")
 	r.Run("backup.md", "Back up the cluster")
 	r.Run("backup.md", "Back up to files")
+	c.shutDownWithSandbox(r)
 	cid := m1.Run(c.use + "ECS_ENDPOINT=${ECS_ENDPOINT%%,*}; ecsctl run " + images.Busybox + " true; ecsctl tasks show --last | sed -n 's/Correlation id: *//p'")
 	r.Names["bd9027555edebdb08c5597caa021fab2"] = cid
 	r.Run("follow-one-request.md", "Who did what")
