@@ -42,13 +42,14 @@ type PauseWaiting struct {
 }
 
 // ResumeSandbox puts a paused sandbox into the queue, if its owner's ceilings and share of the queue would allow it as a
-// new task. It leaves any other task as it is.
+// new task. For its effect on a sandbox that is not paused, see task.Task.NotesResume.
 type ResumeSandbox struct {
 	Task       task.ID
 	After      int           // as in PauseWaiting
 	For        time.Duration // see task.Task.ResumeFor; 0: its Timeouts.Total
 	Repository string        // see task.Task.Repository
 	Quota      int           // as in Submit
+	Ticket     uint64        // a random number for WithdrawResume; 0: the resume cannot be withdrawn
 }
 
 func (cmd NoteSaved) apply(c *change) Outcome {
@@ -140,15 +141,22 @@ func (cmd PauseWaiting) apply(c *change) Outcome {
 		return Outcome{Task: t, Existed: true}
 	}
 	if last := t.Attempt(cmd.After); last.Outcome != task.Paused && !last.StartedAt.IsZero() { // a resume that is given up must not hide a loss
-		return Outcome{Task: c.pauseWaiting(t, task.PauseLost, lostReason(t, cmp.Or(last.Reason, string(last.Outcome))))}
+		why := cmp.Or(last.Reason, string(last.Outcome))
+		if t.Rollback != nil {
+			why = cmp.Or(t.Rollback.Reason, why)
+		}
+		return Outcome{Task: c.pauseWaiting(t, task.PauseLost, lostReason(t, why))}
 	}
 	return Outcome{Task: c.pauseWaiting(t, task.PauseRequested, pausedOnRequest)}
 }
 
 func (cmd ResumeSandbox) apply(c *change) Outcome {
 	t := c.task(cmd.Task)
-	if t == nil || t.Paused == nil || t.LastAttempt() != cmd.After {
+	if t == nil || t.LastAttempt() != cmd.After && (t.Paused != nil || !t.IsResuming()) {
 		return Outcome{Task: t, Existed: true}
+	}
+	if t.Paused == nil {
+		return cmd.join(c, t)
 	}
 	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))
 	next := *t
@@ -165,6 +173,11 @@ func (cmd ResumeSandbox) apply(c *change) Outcome {
 	}
 	limits := next.Spec.Timeouts
 	next.Paused, next.PauseError, next.Repository, next.ResumeFor = nil, "", "", min(cmp.Or(cmd.For, limits.Total), limits.Run)
+	next.PauseWanted = false
+	next.ResumeTickets = nil
+	if cmd.Ticket != 0 {
+		next.ResumeTickets = []uint64{cmd.Ticket}
+	}
 	c.noteSpan(&next, next.ResumeFor)
 	next.SaveError, next.Attempts = "", slices.Clone(t.Attempts)
 	next.Attempts[len(next.Attempts)-1].RetryAt = c.now // the queue limit counts from here

@@ -42,6 +42,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.FinishedAt, t.MovedDeadline, t.DeadlineSpan, t.Repository, t.Batch, t.StoredFiles = time.Time{}, time.Time{}, 0, "", "", nil
 	t.Saved, t.Paused, t.ResumeFor, t.Moves, t.PauseError, t.Recovery = nil, nil, 0, 0, "", ""
 	t.SaveError, t.Rollback, t.LinksRevokedAt = "", nil, time.Time{}
+	t.ResumeTickets, t.PauseWanted = nil, false
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}
@@ -187,6 +188,7 @@ func (cmd Finish) apply(c *change) Outcome {
 	if !saved && !slices.Contains(task.Outcomes(), cmd.Result.Outcome) {
 		return refuse(task.CodeBadRequest, fmt.Sprintf("%q is not an outcome", cmd.Result.Outcome))
 	}
+	cmd.Result.Reason = c.endReason(t, &cmd.Result)
 	next := c.endAttempt(t, cmd.Result.Outcome, cmd.Result.Reason, cmd.Result.Usage)
 	if ended := &next.Attempts[len(next.Attempts)-1]; ended.StartedAt.IsZero() {
 		ended.StartedAt = cmd.StartedAt

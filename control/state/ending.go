@@ -117,6 +117,9 @@ func finalResult(t *task.Task, r task.Result) task.Result {
 func (c *change) finish(t *task.Task, r task.Result) {
 	t.State = task.Finished
 	t.BackingOff, t.Recovery = false, ""
+	if r.Outcome != task.Cancelled {
+		r.Reason = c.withFailedSave(t, r.Reason)
+	}
 	t.Result = &r
 	t.FinishedAt = c.now
 	c.deliverTask(t)

@@ -91,6 +91,10 @@ const LogVersionZstd = 9
 // LogVersionRunningSaves is the first log version with NoteSaved.At, NoteSaved.Running, NoteSaveError and task.Rollback.
 const LogVersionRunningSaves = 9
 
+// LogVersionCallers is the first log version with ResumeSandbox.Ticket, WithdrawResume and KeepLastSave, and in which
+// the reasons of results and rollbacks name failed saves.
+const LogVersionCallers = 10
+
 // LogVersionItemSecrets is the first log version in which an item can have secret variables of its own.
 const LogVersionItemSecrets = 9
 
@@ -183,6 +187,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if saved := m.GetNoteSaved(); saved != nil && inUse < LogVersionRunningSaves {
 		saved.At = 0
+	}
+	if resume := m.GetResumeSandbox(); resume != nil && inUse < LogVersionCallers {
+		resume.Ticket = 0
 	}
 	if stop := m.GetStop(); stop != nil && inUse < logVersionGrace {
 		stop.Grace = 0

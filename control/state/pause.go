@@ -22,7 +22,7 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	// No call reaches a resumed sandbox before the state knows that it runs.
 	untouched := t.State == task.Assigned && t.Saved.Attempt < ended.Number
 	missed := c.missedStop(t, r, untouched)
-	if t.StopAs == task.Cancelled || atLimit && !inTime && !missed && !t.Spec.PauseAtDeadline {
+	if t.StopAs == task.Cancelled || atLimit && !inTime && !missed && !t.Spec.PauseAtDeadline && !t.PauseWanted {
 		return false
 	}
 	if onlyInsured(t) && !untouched && !r.Outcome.Infrastructure() {
@@ -47,6 +47,7 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	case !r.Outcome.Infrastructure() || failedStarts(t) >= resumeTries:
 		c.pause(t, task.PauseResumeFailed, "it could not be resumed: "+why)
 	}
+	c.pauseIfWanted(t)
 	t.Attempts = slices.Clone(t.Attempts[max(0, len(t.Attempts)-(task.KeptAttempts-1)):])
 	return true
 }
@@ -169,6 +170,7 @@ func (c *change) dropSaved(t *task.Task) {
 	}
 	c.useSaved(t, -1)
 	t.Saved, t.Paused = nil, nil
+	t.PauseWanted = false
 }
 
 // ErrPaused refuses a request that needs a running sandbox. The task must be paused.

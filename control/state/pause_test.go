@@ -209,6 +209,9 @@ func addPauses(w *world, seed uint64) {
 				state.Expire{Tasks: []task.ID{id}}, state.MoveDeadline{Task: id, Owner: t.Owner, In: 3 * time.Second}, state.Stop{Task: id, Outcome: task.DeadlineExceeded},
 				state.Place{Decisions: []state.Decision{{Task: id, Attempt: t.LastAttempt() + 1, Node: "boxes", Epoch: w.node("boxes").Epoch}}},
 				w.settingHosts(id, []string{"a.example", "b.example"}[r.IntN(3):]...)}
+			ticket := uint64(r.IntN(3))
+			choices = append(choices, state.WithdrawResume{Task: id, Ticket: ticket},
+				state.ResumeSandbox{Task: id, After: t.LastAttempt(), Ticket: ticket})
 			if t.Live() != nil {
 				a, cause := w.attemptOf(id), []task.PauseCause{task.PauseRequested, task.PauseDeadline, task.PauseMove}[r.IntN(3)]
 				if r.IntN(2) == 0 {
@@ -221,6 +224,7 @@ func addPauses(w *world, seed uint64) {
 					}
 				}
 				choices = append(choices[3:], state.Progress{AttemptID: a, StartedAt: w.now}, state.LoseAttempt{AttemptID: a},
+					state.KeepLastSave{AttemptID: a, PauseLater: ticket > 0},
 					state.NoteSaveError{AttemptID: a, Reason: "no"}, state.NoteRollbackTold{Task: id, Attempt: a.Attempt - 1},
 					state.NotePauseError{AttemptID: a, Reason: "no"}, state.Finish{AttemptID: a, Result: task.Result{Outcome: task.Paused}})
 			}

@@ -28,7 +28,13 @@ func pauseToWire(c Command, m *ecsv1.Command) {
 		m.Kind = &ecsv1.Command_PauseWaiting{PauseWaiting: &ecsv1.PauseWaiting{Task: string(c.Task), After: int32(c.After)}}
 	case ResumeSandbox:
 		m.Kind = &ecsv1.Command_ResumeSandbox{ResumeSandbox: &ecsv1.ResumeSandbox{Task: string(c.Task), After: int32(c.After), ResumeFor: int64(c.For),
-			Repository: c.Repository, Quota: int64(c.Quota)}}
+			Repository: c.Repository, Quota: int64(c.Quota), Ticket: c.Ticket}}
+	case WithdrawResume:
+		withdraw := &ecsv1.WithdrawResume{Task: string(c.Task), Ticket: c.Ticket}
+		m.Kind = &ecsv1.Command_WithdrawResume{WithdrawResume: withdraw}
+	case KeepLastSave:
+		keep := &ecsv1.KeepLastSave{Token: wire.FromAttemptID(c.AttemptID), PauseLater: c.PauseLater}
+		m.Kind = &ecsv1.Command_KeepLastSave{KeepLastSave: keep}
 	}
 }
 
@@ -53,7 +59,13 @@ func pauseFromWire(m *ecsv1.Command) Command {
 		return PauseWaiting{Task: task.ID(k.PauseWaiting.GetTask()), After: int(k.PauseWaiting.GetAfter())}
 	case *ecsv1.Command_ResumeSandbox:
 		r := k.ResumeSandbox
-		return ResumeSandbox{Task: task.ID(r.GetTask()), After: int(r.GetAfter()), For: time.Duration(r.GetResumeFor()), Repository: r.GetRepository(), Quota: int(r.GetQuota())}
+		return ResumeSandbox{Task: task.ID(r.GetTask()), After: int(r.GetAfter()), For: time.Duration(r.GetResumeFor()),
+			Repository: r.GetRepository(), Quota: int(r.GetQuota()), Ticket: r.GetTicket()}
+	case *ecsv1.Command_WithdrawResume:
+		return WithdrawResume{Task: task.ID(k.WithdrawResume.GetTask()), Ticket: k.WithdrawResume.GetTicket()}
+	case *ecsv1.Command_KeepLastSave:
+		keep := k.KeepLastSave
+		return KeepLastSave{AttemptID: wire.ToAttemptID(keep.GetToken()), PauseLater: keep.GetPauseLater()}
 	}
 	return nil
 }

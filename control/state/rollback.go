@@ -1,6 +1,10 @@
 package state
 
-import "ecs/internal/task"
+import (
+	"cmp"
+
+	"ecs/internal/task"
+)
 
 // NoteRollbackTold records that a caller is being told of a sandbox's rollback. It leaves any other task as it is.
 type NoteRollbackTold struct {
@@ -22,12 +26,18 @@ func (cmd NoteRollbackTold) apply(c *change) Outcome {
 
 // rollBack pauses a sandbox whose last attempt may have had unsaved changes. No snapshot may share t.
 func (c *change) rollBack(t *task.Task, why string) {
+	why = c.withFailedSave(t, why)
 	if c.logVersion >= LogVersionRunningSaves {
 		to := t.Saved.At
+		var reason string
+		if c.logVersion >= LogVersionCallers {
+			reason = why
+		}
 		if t.Rollback.Untold() { // a save since the earlier loss has not brought those changes back
 			to = t.Rollback.To
+			reason = cmp.Or(t.Rollback.Reason, reason)
 		}
-		t.Rollback = &task.Rollback{At: c.now, To: to, Attempt: t.LastAttempt()}
+		t.Rollback = &task.Rollback{At: c.now, To: to, Attempt: t.LastAttempt(), Reason: reason}
 	}
 	c.makeUpLostTime(t)
 	c.pause(t, task.PauseLost, lostReason(t, why))

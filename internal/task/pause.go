@@ -108,6 +108,13 @@ func (t *Task) Moving() bool {
 	return t.Saved != nil && t.Spec.Stored.Saved && t.Paused == nil && t.ResumeFor == 0 && t.State < Running && !t.SavedWhileRunning()
 }
 
+// IsResuming reports whether a sandbox has been resumed, but does not run yet.
+func (t *Task) IsResuming() bool { return t.Saved != nil && t.ResumeFor > 0 }
+
+// NotesResume reports whether a resume has an effect on a sandbox that is not paused: it keeps other callers from
+// withdrawing their resume, or cancels a wanted pause.
+func (t *Task) NotesResume() bool { return t.PauseWanted || t.IsResuming() && len(t.ResumeTickets) > 0 }
+
 // PausesAtDeadline reports whether the task has a container that is to be saved at its deadline.
 func (t *Task) PausesAtDeadline() bool {
 	return t.Spec.PauseAtDeadline && t.Live() != nil && t.StopAs == ""

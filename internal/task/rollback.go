@@ -11,6 +11,8 @@ type Rollback struct {
 	To      time.Time // the Saved.At of those files
 	Attempt int       // the one that was lost
 	Told    bool      // a call has failed in order to report it
+	// Reason says why the container has ended, and why saves had failed. It is empty before log version 10.
+	Reason string
 }
 
 // Untold reports whether a caller has yet to learn of the rollback. r may be nil.
@@ -18,8 +20,12 @@ func (r *Rollback) Untold() bool { return r != nil && !r.Told }
 
 // Explain describes the rollback to the sandbox's owner.
 func (r *Rollback) Explain() string {
-	return fmt.Sprintf("the sandbox lost its container and went back to its last save, so its processes have ended and it has lost all changes since %s",
-		r.To.UTC().Format(time.RFC3339))
+	var why string
+	if r.Reason != "" {
+		why = " (" + r.Reason + ")"
+	}
+	return fmt.Sprintf("the sandbox lost its container%s and went back to its last save, "+
+		"so its processes have ended and it has lost all changes since %s", why, r.To.UTC().Format(time.RFC3339))
 }
 
 // RolledBackSince reports whether the task has had a rollback that an earlier version of its record lacks.

@@ -189,7 +189,13 @@ type Task struct {
 	Paused *Pause
 	// ResumeFor is set from a resume until the new start, and is the time from that start until the deadline.
 	ResumeFor time.Duration
-	Moves     int
+	// ResumeTickets identify the callers who wait for the resume and may withdraw it. The list is empty if one caller
+	// wants the resume to go on without it. It has a meaning only while IsResuming is true.
+	ResumeTickets []uint64
+	// PauseWanted means that a caller has paused the sandbox while its machine did not respond. The leader retries
+	// that pause until the live attempt ends, or until the sandbox is resumed.
+	PauseWanted bool
+	Moves       int
 	// PauseError says why the last pause at the deadline or the last move has failed.
 	PauseError string
 	// SaveError says why the last periodic save has failed. It is empty again after a save has succeeded.

@@ -32,7 +32,9 @@ package version
 //	10 tasks wait for an outage of their image's source; a node that is undrained is no longer set aside;
 //	   backups have checksums, and release deleted results if the store is full;
 //	   an outage does not use up the time of a saved sandbox;
-//	   the holes of sparse files do not count towards an image's size
+//	   the holes of sparse files do not count towards an image's size;
+//	   a caller withdraws only its own resume; pauses of sandboxes whose machine does not respond;
+//	   reasons name failed saves
 //
 // Those up to 9 are released, and so cannot change. A new stored field, a new command or another effect
 // of an entry needs a number that is not released. The one in log_next.go is always one higher.

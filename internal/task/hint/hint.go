@@ -41,7 +41,7 @@ func For(t *api.Task, stderr []byte) []Hint {
 }
 
 func forOutcome(t *api.Task, stderr []byte) []Hint {
-	if t.Outcome == api.OutcomeTimedOut && t.Spec.Timeouts.Run == api.Duration(task.DefaultRun) {
+	if t.Outcome == api.OutcomeTimedOut && !t.Spec.Idle && t.Spec.Timeouts.Run == api.Duration(task.DefaultRun) {
 		return []Hint{{"a program may run for 5 minutes by default", "a longer --timeout, such as 1h", `a longer limit, such as "timeouts":{"run":"1h"}`}}
 	}
 	if t.Outcome != api.OutcomeExited || t.ExitCode == nil {

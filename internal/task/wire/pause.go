@@ -39,12 +39,14 @@ func fromRollback(r *task.Rollback) *ecsv1.Rollback {
 	if r == nil {
 		return nil
 	}
-	return &ecsv1.Rollback{At: FromTime(r.At), To: FromTime(r.To), Attempt: int32(r.Attempt), Told: r.Told}
+	return &ecsv1.Rollback{At: FromTime(r.At), To: FromTime(r.To), Attempt: int32(r.Attempt), Told: r.Told,
+		Reason: r.Reason}
 }
 
 func toRollback(m *ecsv1.Rollback) *task.Rollback {
 	if m == nil {
 		return nil
 	}
-	return &task.Rollback{At: ToTime(m.GetAt()), To: ToTime(m.GetTo()), Attempt: int(m.GetAttempt()), Told: m.GetTold()}
+	return &task.Rollback{At: ToTime(m.GetAt()), To: ToTime(m.GetTo()), Attempt: int(m.GetAttempt()), Told: m.GetTold(),
+		Reason: m.GetReason()}
 }
