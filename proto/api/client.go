@@ -19,6 +19,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -43,6 +44,8 @@ type Client struct {
 	waitNotice  func(task, because string) // may be nil
 	showImage   func(task string, p *ImageProgress)
 	last        atomic.Uint32 // the endpoint that answered last
+	warnings    warnings
+	feeds       sync.Map // from feedKey to *feed
 }
 
 // Option changes a Client.
@@ -355,7 +358,7 @@ func (c *Client) mark(ctx context.Context, req *http.Request) {
 		req.Header.Set(HeaderCID, cid)
 	}
 	req.SetBasicAuth(c.key, c.secret)
-	req.Header.Set("User-Agent", "ecs-go") // a cluster keeps large files by default only if Go's own is replaced
+	req.Header.Set("User-Agent", UserAgent) // a cluster keeps large files by default only if Go's own is replaced
 }
 
 // stream cancels its request's context when it is closed.

@@ -82,6 +82,8 @@ type ExecEvent struct {
 	Encoding string `json:"encoding,omitempty"`
 	Data     string `json:"data,omitempty"`
 
+	Warning string `json:"warning,omitempty"` // see HeaderWarning and HeaderWarningEvents
+
 	Exit  *Exec    `json:"exit,omitempty"`
 	Error *Problem `json:"error,omitempty"`
 }

@@ -86,7 +86,7 @@ func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write 
 	longest, since := int64(-1), time.Now() // the last progress
 	for round := 0; ; round++ {
 		endpoint := c.endpoints[c.last.Load()%uint32(len(c.endpoints))]
-		sent, err := c.sendFiles(ctx, endpoint+path, mediaType, write)
+		sent, _, err := c.sendFiles(ctx, endpoint+path, mediaType, write)
 		var problem *Problem
 		var own *writeError
 		switch {
@@ -118,7 +118,8 @@ type writeError struct{ error }
 func (e *writeError) Unwrap() error { return e.error }
 
 // sendFiles makes one request and returns how many bytes of the tar it has sent.
-func (c *Client) sendFiles(ctx context.Context, url, mediaType string, write func(io.Writer) error) (sent int64, err error) {
+func (c *Client) sendFiles(ctx context.Context, url, mediaType string, write func(io.Writer) error) (sent int64,
+	header http.Header, err error) {
 	out, in := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
@@ -130,30 +131,30 @@ func (c *Client) sendFiles(ctx context.Context, url, mediaType string, write fun
 		_ = in.CloseWithError(err) // always nil
 		written <- err
 	}()
-	err = c.put(ctx, url, mediaType, out)
+	header, err = c.put(ctx, url, mediaType, out)
 	_ = out.Close() // always nil; ends write if the service has not read everything
 	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
 		err = failed
 	}
-	return sent, err
+	return sent, header, err
 }
 
-func (c *Client) put(ctx context.Context, url, mediaType string, body io.Reader) error {
+func (c *Client) put(ctx context.Context, url, mediaType string, body io.Reader) (http.Header, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, url, body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c.mark(ctx, req)
 	req.Header.Set("Content-Type", mediaType)
 	req.Header.Set("Expect", "100-continue") // the service waits until the task is ready
 	resp, err := c.upgrades.Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if resp.StatusCode >= http.StatusBadRequest {
-		return ReadProblem(resp)
+		return nil, ReadProblem(resp)
 	}
-	return resp.Body.Close()
+	return resp.Header, resp.Body.Close()
 }
 
 // counter counts what is written.

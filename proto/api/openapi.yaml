@@ -694,6 +694,7 @@ paths:
         - {name: stdout, in: query, description: How many bytes of stdout the caller already has, schema: {type: integer, minimum: 0, default: 0}}
         - {name: stderr, in: query, description: How many bytes of stderr the caller already has, schema: {type: integer, minimum: 0, default: 0}}
         - {name: reader, in: query, description: 'A name of your choice that identifies the caller across its connections. When a call arrives with the same name as an earlier call, the command stops waiting for the earlier call, whose connection may have broken unnoticed.', schema: {type: string, maxLength: 64, pattern: '^[A-Za-z0-9._-]+$'}}
+        - {name: X-ECS-Warning-Events, in: header, description: 'With the value `true`, the response also has events with the field `warning`.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
       responses:
         '200': {description: 'The command''s output, as one event in each line', content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/ExecEvent'}}}}
@@ -1218,6 +1219,10 @@ paths:
         earlier container are not restored. If the new container cannot start, the sandbox is paused again and keeps its
         files. If the sandbox is already running, the call only sets the new deadline, and only if that is later than
         the current deadline.
+
+        With `wait`, the request also waits for the start command of the sandbox's template. If that command fails
+        meanwhile, the sandbox is paused again. If the wait ends first, the response is 202, and you can wait for the
+        command `ecs-on-start` yourself.
       parameters:
         - {name: wait, in: query, allowEmptyValue: true, description: 'How long to wait until the sandbox is running, at most 1h. If the parameter has no value, the request waits for 60s.', schema: {$ref: '#/components/schemas/Duration'}}
         - $ref: '#/components/parameters/cid'
@@ -1234,7 +1239,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Task'}
         '202':
-          description: The sandbox waits for a node or for its files
+          description: The sandbox waits for a node, for its files or for its start command
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Task'}
@@ -1243,7 +1248,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or the sandbox exceeds one of the key''s quotas (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox could not start, and is paused again (`paused`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox could not start, and is paused again (`paused`). Its start command has failed (`start_command_failed`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or an upgrade is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
@@ -1257,8 +1262,9 @@ paths:
       description: |
         Creates independent copies of a running or paused sandbox. Each copy is a new sandbox that begins with the
         original's current files. The copies get the original's settings and secret variables, but not its processes,
-        its webhook or its label `name`. The original continues as it was. The response does not wait for the copies to
-        start, but a call on the commands, files or ports of a copy waits for that copy.
+        its webhook or its label `name`. The original continues as it was. A call on the commands, files or ports of a
+        copy waits for that copy. The response waits only if the sandbox's template has a start command and the cluster
+        has capacity. A copy whose start command fails is cancelled, and counts as refused.
       parameters:
         - $ref: '#/components/parameters/idempotencyKey'
         - $ref: '#/components/parameters/cid'
@@ -1279,7 +1285,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, the sandbox exceeds one of the key''s quotas, or the files would exceed the quota `max_stored` (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost its container and gone back to its last save (`rolled_back`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was already used with a different request (`key_conflict`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost its container and gone back to its last save (`rolled_back`). The start command has failed in all copies (`start_command_failed`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was already used with a different request (`key_conflict`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '422': {$ref: '#/components/responses/Unschedulable'}
         '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
@@ -3660,7 +3666,7 @@ components:
             rows: {type: integer, minimum: 1, maximum: 65535, default: 24, description: The height in characters}
             cols: {type: integer, minimum: 1, maximum: 65535, default: 80, description: The width in characters}
         timeout: {$ref: '#/components/schemas/Duration', description: 'How long the command may run before its process group is killed. By default, the command may run as long as the task.'}
-        await_reader: {type: boolean, description: 'Announces that a caller will follow the output. If no caller is reading, the command then waits up to a minute for a reader before it overwrites unread output.'}
+        await_reader: {type: boolean, description: 'Announces that a caller will follow the output. If no caller is reading, the command then waits up to a minute for a reader before it overwrites unread output. With more than 256 KiB of input, use `open_stdin` and send the input while you follow, because a command that waits for its reader takes no more input.'}
     Exec:
       type: object
       description: A command in a running task.
@@ -3704,6 +3710,7 @@ components:
         offset: {type: integer, description: The position of the piece in its stream}
         encoding: {enum: [utf-8, base64], description: The encoding of `data`}
         data: {type: string, description: 'Up to about 32 KiB of output. A piece of text ends with a whole character, unless the remaining bytes of that character take more than 2 s to arrive.'}
+        warning: {type: string, description: 'Says that the sandbox''s saves have begun to fail, and why. Only a request with the header `X-ECS-Warning-Events` gets this event.'}
         exit: {$ref: '#/components/schemas/Exec', description: 'The command with its exit code. Only the last line has this field, once the command has ended.'}
         error: {$ref: '#/components/schemas/Problem', description: Why the output cannot be followed any longer}
     ExecInput:
@@ -3786,7 +3793,7 @@ components:
         state: {$ref: '#/components/schemas/State', description: 'The task''s state. A task is `pending` while it waits for a node or a retry, and while it is paused. It is `assigned` while its node prepares the start.'}
         paused: {$ref: '#/components/schemas/Pause', description: 'The details of the pause. The field is present only while the sandbox is paused.'}
         saved_at: {type: string, format: date-time, description: 'When the files of an unfinished sandbox were last saved. That save has every write that was completed before this time. Pauses, moves, commits and forks count as saves. A periodic save that finds no change leaves the time as it is.'}
-        save_error: {type: string, description: 'Why the last periodic save has failed. The sandbox keeps running, and the save is retried.'}
+        save_error: {type: string, description: 'Why the last periodic save has failed. The sandbox keeps running, and the save is retried. While saves fail, the responses to commands and file calls have the header `X-ECS-Warning`, with a text for people.'}
         rollback: {$ref: '#/components/schemas/Rollback', description: 'The details of the last rollback. The field is present if the sandbox has ever lost its container and gone back to saved files.'}
         pause_error: {type: string, description: 'Why the last pause at a deadline, or the last move, has failed. The field remains after the task has ended.'}
         moves: {type: integer, minimum: 1, description: 'How many times the sandbox was moved to another node. Each move ends the sandbox''s processes and keeps its files.'}
@@ -3883,6 +3890,7 @@ components:
       properties:
         at: {type: string, format: date-time, description: 'When the cluster last declared a container of the sandbox lost'}
         to: {type: string, format: date-time, description: 'The time of the save to which the sandbox went back'}
+        reason: {type: string, description: 'Why the container has ended, and why saves had failed if they had'}
         reported: {type: boolean, description: 'Whether a caller has been told about the rollback. While the value is false, the next call into the sandbox, or the next commit or fork, fails without any effect. The error of that call names the time of the save. Its code is `rolled_back`, or `paused` if the sandbox must be resumed first. Resumes, calls about an earlier command and requests to the HTTP addresses of ports do not count as that next call.'}
     ResumeRequest:
       type: object

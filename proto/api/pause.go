@@ -47,6 +47,8 @@ type Rollback struct {
 	At       time.Time `json:"at"`
 	To       time.Time `json:"to"`       // later changes may be lost
 	Reported bool      `json:"reported"` // that call has been made
+	// Reason says why the container has ended, and why saves had failed. It may be empty.
+	Reason string `json:"reason,omitempty"`
 }
 
 // AcknowledgeRollback keeps the next call from failing with CodeRolledBack. It is for callers that have seen Task.Rollback.
@@ -104,8 +106,22 @@ func (s *Sandbox) Pause(ctx context.Context) (*Task, error) {
 
 // Resume starts a paused sandbox from its files, and waits until it runs. Its deadline is deadlineIn after that, or its
 // Timeouts.Total if deadlineIn is 0. The deadline of a sandbox that runs already can only become later. If the sandbox
-// cannot be started, it stays paused, and the error has CodePaused or CodeForbidden.
+// cannot be started, it stays paused, and the error has CodePaused or CodeForbidden. Resume also waits for the start
+// command of the sandbox's template. If that fails, the sandbox is paused again, and the error has CodeStartCommand.
 func (s *Sandbox) Resume(ctx context.Context, deadlineIn time.Duration) (*Task, error) {
+	before, err := s.client.Get(ctx, s.id)
+	if err != nil {
+		return nil, err
+	}
+	t, err := s.ResumeIgnoringStart(ctx, deadlineIn)
+	if err == nil {
+		err = s.awaitStartCommand(ctx, before)
+	}
+	return t, err
+}
+
+// ResumeIgnoringStart is like Resume, but does not wait for a start command. It lets you repair one that fails.
+func (s *Sandbox) ResumeIgnoringStart(ctx context.Context, deadlineIn time.Duration) (*Task, error) {
 	const brief = time.Second
 	t, err := fetchOrNil[Task](ctx, s.client, call{method: http.MethodPost, path: taskPath(s.id) + "/resume", query: waiting(brief),
 		wait: brief, from: ResumeRequest{DeadlineIn: Duration(deadlineIn)}})
@@ -128,7 +144,8 @@ func (s *Sandbox) Resume(ctx context.Context, deadlineIn time.Duration) (*Task, 
 }
 
 // Fork submits independent copies of an idle task, which have its present files and its settings, but none of its
-// processes. If only some of them are accepted, it returns those together with the error.
+// processes. If only some of them are accepted, it returns those together with the error. If the sandbox's template
+// has a start command, Fork waits for it. A copy in which it fails is cancelled, and the error has CodeStartCommand.
 func (s *Sandbox) Fork(ctx context.Context, r ForkRequest) ([]*Sandbox, error) {
 	var forks Forks
 	header := http.Header{HeaderIdempotencyKey: {newKey()}}

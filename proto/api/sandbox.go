@@ -71,6 +71,9 @@ func (s *Sandbox) do(ctx context.Context, q call) (resp *http.Response, err erro
 		resp, err = s.client.do(ctx, q)
 		return err
 	})
+	if err == nil {
+		s.client.warnings.note(s.id, resp.Header.Get(HeaderWarning))
+	}
 	return resp, err
 }
 
@@ -96,13 +99,19 @@ func starting(r ExecRequest) (call, error) {
 	return call{method: http.MethodPost, path: "/exec", body: body, doubt: &doubt{since: r.FirstTry}}, nil
 }
 
-// Start starts a command and does not wait for its end. A command without a name gets a random one.
+// Start starts a command and does not wait for its end. A command without a name gets a random one. With AwaitReader,
+// a Stdin of more than 256 KiB is still being sent when Start returns, so call Follow in the same program.
 func (s *Sandbox) Start(ctx context.Context, r ExecRequest) (*Exec, error) {
+	input := takeLargeInput(&r)
 	q, err := starting(r)
 	if err != nil {
 		return nil, err
 	}
-	return fetchOrNil[Exec](ctx, s, q)
+	e, err := fetchOrNil[Exec](ctx, s, q)
+	if err == nil && input != nil {
+		s.startFeed(ctx, e.Name, input)
+	}
+	return e, err
 }
 
 // Run is like Start followed by Wait, but a short command takes a single request. An exit code other
@@ -195,15 +204,20 @@ var ErrOutputGap = errors.New("some output of the command was overwritten before
 // ExecRequest.AwaitReader.
 func (s *Sandbox) Follow(ctx context.Context, name string, stdout, stderr io.Writer) (*Exec, error) {
 	f, reader := follower{to: [2]io.Writer{stdout, stderr}}, newKey()
+	f.warn = func(text string) { s.client.warnings.note(s.id, text) }
 	for again := s.client.Reconnection(s.id); ; {
 		began, before := time.Now(), f.next
 		resp, err := s.do(ctx, call{method: http.MethodGet, path: commandPath(name) + "/output",
-			query: url.Values{Stdout: {strconv.FormatInt(f.next[0], 10)}, Stderr: {strconv.FormatInt(f.next[1], 10)}, "reader": {reader}}})
+			header: http.Header{HeaderWarningEvents: {"true"}},
+			query:  url.Values{Stdout: {strconv.FormatInt(f.next[0], 10)}, Stderr: {strconv.FormatInt(f.next[1], 10)}, "reader": {reader}}})
 		if err != nil {
 			return nil, err
 		}
 		e, final, err := f.read(resp.Body)
 		_ = resp.Body.Close() // it was only read
+		if e != nil {
+			err = cmp.Or(s.awaitFeed(ctx, name), err)
+		}
 		if final {
 			return e, err
 		}
@@ -218,6 +232,7 @@ type follower struct {
 	to      [2]io.Writer
 	next    [2]int64 // the offsets that it expects
 	missing int64
+	warn    func(text string)
 }
 
 // maxExecEvent is more than the longest line of a command's output.
@@ -241,6 +256,8 @@ func (f *follower) read(from io.Reader) (e *Exec, final bool, err error) {
 				err = fmt.Errorf("%w: %d bytes are missing", ErrOutputGap, f.missing)
 			}
 			return event.Exit, true, err
+		case event.Warning != "":
+			f.warn(event.Warning)
 		case event.Offset != nil:
 			if err := f.copy(event); err != nil {
 				return nil, true, err

@@ -81,7 +81,10 @@ func (s *Sandbox) Unpack(ctx context.Context, dir string, write func(io.Writer) 
 	var own *writeError
 	err := s.onceStarted(ctx, func() error {
 		return s.client.repeat(ctx, s.client.timeout, func(endpoint string) error {
-			_, err := s.client.sendFiles(ctx, endpoint+target, tarType, write)
+			_, header, err := s.client.sendFiles(ctx, endpoint+target, tarType, write)
+			if err == nil {
+				s.client.warnings.note(s.id, header.Get(HeaderWarning))
+			}
 			if errors.As(err, &own) {
 				return nil // another endpoint cannot help
 			}

@@ -147,6 +147,9 @@ func (t tools) report(ctx context.Context, c *command, until time.Time) (out run
 	if c.restarted.Swap(false) {
 		out.Note = strings.TrimSuffix(restartedNote+"; "+out.Note, "; ")
 	}
+	if warning := c.box.Warning(); warning != "" {
+		out.Note = strings.TrimSuffix(warning+tellUser+"; "+out.Note, "; ")
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Stdout, out.StdoutOmitted = now.streams[0].after(&c.shown[0])

@@ -2,9 +2,12 @@ package mcp
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/task"
@@ -28,11 +31,32 @@ func (b *sandbox) tellRollback(ctx context.Context, t *api.Task) error {
 	if err := b.AcknowledgeRollback(ctx, r); err != nil || r == nil || b.toldOf.Swap(r.At.UnixNano()) == r.At.UnixNano() {
 		return err
 	}
-	what := (&task.Rollback{To: r.To}).Explain()
+	what := (&task.Rollback{To: r.To, Reason: r.Reason}).Explain()
 	if t.Paused != nil {
 		return &api.Problem{Code: api.CodePaused, Title: "the sandbox is paused", Detail: what}
 	}
 	return &api.Problem{Code: api.CodeRolledBack, Title: "the sandbox takes calls again, but check its files first", Detail: what}
+}
+
+// tellUser follows a warning about failing saves, whose causes only the user can remove.
+const tellUser = " (tell the user about this)"
+
+// withWarning adds the warning about a sandbox's failing saves to the response of a tool, as a further text. result is
+// nil if out is the whole response.
+func (t tools) withWarning(id string, result *sdk.CallToolResult, out any) (*sdk.CallToolResult, error) {
+	warning := t.boxes.client.Sandbox(id).Warning()
+	if warning == "" {
+		return result, nil
+	}
+	if result == nil { // The SDK adds this text only to a response that has no content.
+		text, err := json.Marshal(out)
+		if err != nil {
+			return nil, err
+		}
+		result = &sdk.CallToolResult{Content: []sdk.Content{&sdk.TextContent{Text: string(text)}}}
+	}
+	result.Content = append(result.Content, &sdk.TextContent{Text: "Warning: " + warning + tellUser})
+	return result, nil
 }
 
 func (t tools) resume(ctx context.Context, in sandboxID) (sandboxID, error) {

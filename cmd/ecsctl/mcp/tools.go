@@ -95,7 +95,10 @@ func addWithContent[In, Out any](s *sdk.Server, t tools, call func(context.Conte
 		progress.Go(func() { reportProgress(ctx, request, t.boxes.policy.answerWithin/10) })
 		result, out, err := call(ctx, in)
 		if err != nil {
-			err = errors.New(t.explain(err))
+			return result, out, errors.New(t.explain(err))
+		}
+		if named, ok := any(in).(interface{ id() string }); ok {
+			result, err = t.withWarning(named.id(), result, out)
 		}
 		return result, out, err
 	})
@@ -138,6 +141,8 @@ type container struct {
 type sandboxID struct {
 	Sandbox string `json:"sandbox" jsonschema:"the id from open_sandbox"`
 }
+
+func (s sandboxID) id() string { return s.Sandbox }
 
 type openOutput struct {
 	sandboxID

@@ -52,10 +52,11 @@ runs already, this command can only make the deadline later.`,
 		if err != nil {
 			return nil, err
 		}
-		t, err := client.Sandbox(id).Resume(ctx, *deadline)
-		if err == nil && before.Paused != nil && !*ignoreStart {
-			err = awaitStartCommand(ctx, client.Sandbox(id), t)
+		resume := client.Sandbox(id).Resume
+		if *ignoreStart {
+			resume = client.Sandbox(id).ResumeIgnoringStart
 		}
+		t, err := resume(ctx, *deadline)
 		if ctx.Err() != nil {
 			e.Say("task %s may still resume; `ecsctl pause %[1]s` takes that back", cli.Cell(id))
 		}
@@ -70,8 +71,8 @@ func Fork(e *cli.Env) *cobra.Command {
 They get its present files, its settings and its secret variables, but not its processes,
 its name or its webhook. The original is not changed. The cluster needs an object store.
 
-The command does not wait for the copies to start, but exec and cp do. If the cluster accepts
-only some of them, it prints their ids and exits with 1.`,
+The command waits for the copies only if their template has a start command, and a copy in
+which that fails is cancelled. If only some copies remain, it prints their ids and exits with 1.`,
 		Example: "  ecsctl fork box\n  ecsctl fork --count 20 --deadline 10m box"}
 	find := TakesTasks(e, c, true)
 	count := c.Flags().IntP("count", "n", 1, fmt.Sprintf("start `N` copies, at most %d", api.MaxForks))
@@ -135,6 +136,9 @@ func warnOfLoss(ctx context.Context, e *cli.Env, client *api.Client, t *api.Task
 		return nil
 	}
 	e.Say("task %s has lost its container, so its files are those of %s", cli.Cell(t.ID), cli.When(to, time.Now()))
+	if t.Rollback != nil && t.Rollback.Reason != "" {
+		e.Say("the container has ended because: %s", cli.Printable(t.Rollback.Reason))
+	}
 	return client.Sandbox(t.ID).AcknowledgeRollback(ctx, t.Rollback)
 }
 

@@ -64,6 +64,7 @@ func showSandbox(s cli.Sheet, t *api.Task, now time.Time) {
 	s.Line("Last save failed", t.SaveError)
 	if r := t.Rollback; r != nil {
 		s.Line("Container lost", cli.When(r.At, now))
+		s.Line("Lost because", r.Reason)
 		s.Line("Went back to", cli.When(r.To, now))
 	}
 	s.Line("Not saved because", t.PauseError)

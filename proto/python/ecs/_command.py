@@ -14,7 +14,7 @@ from typing import Any, TypedDict
 
 from . import _interrupt
 from ._duration import duration
-from ._endpoint import BROKEN, Request
+from ._endpoint import BROKEN, Request, warn_once
 from ._errors import CommandFailed, Error, NotFound, OutputLost, OutputTruncated, Unreachable, from_problem
 from ._options import Argument, Duration, content, decode, strings, variables
 from ._result import STREAMS, last_lines, printable
@@ -227,7 +227,7 @@ class Command:
 
     def _lines(self, at: dict[str, int]) -> Generator[dict[str, Any], None, None]:
         """Yield the lines with output and then the exit. A new connection continues at the offsets in `at`."""
-        request = Request("GET", self._path + "/output", timeout=_SILENCE)
+        request = Request("GET", self._path + "/output", headers={"X-ECS-Warning-Events": "true"}, timeout=_SILENCE)
         reader = {"reader": uuid.uuid4().hex}  # the service then ends an earlier connection that has broken unnoticed
         broken, give_up = 0, 0.0
         while True:
@@ -244,7 +244,9 @@ class Command:
                         why = str(error)
                         break
                     broken = 0
-                    if line:
+                    if "warning" in line:
+                        warn_once(line["warning"])
+                    elif line:
                         yield line
             self._transport.elsewhere()
             if not broken:

@@ -5,9 +5,11 @@ from __future__ import annotations
 import base64
 import contextlib
 import dataclasses
+import functools
 import http.client
 import io
 import ipaddress
+import logging
 import os
 import selectors
 import socket
@@ -63,6 +65,13 @@ def basic(user: str, password: str) -> str:
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
 
+@functools.lru_cache(maxsize=1000)
+def warn_once(text: str) -> None:
+    """Log a warning about a sandbox's failing saves, unless the same text has been logged before."""
+    # Unlike warnings.warn, this can't become an exception that hides the result of a command.
+    logging.getLogger("ecs").warning("%s", text)
+
+
 class Endpoint:
     """A control node, with the idle connections to it. Threads may share it."""
 
@@ -101,6 +110,8 @@ class Endpoint:
                 if request.doubt and not response.getheader("Location"):  # which names a command that has started
                     request.doubt.answered(error)
                 raise error
+            if warning := response.getheader("X-ECS-Warning"):
+                warn_once(warning)
             yield response
             _interrupt.check()  # the end of the response may be only that of its connection
             reusable = response.isclosed() and not response.will_close and not response.length

@@ -27,11 +27,13 @@ from ._duration import duration, seconds
 from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, Restarted, advise, from_problem, is_outage
 from ._extract import beside, extract
+from ._feed import feeding, large_input
 from ._images import StoredImage, stored_image
 from ._network import Network, network_of
 from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, encode, host_entries, port_number, variables
 from ._owning import abandon
 from ._pack import Archive, unsized_content
+from ._start import start_failure
 from ._task import Chunk, Task
 from ._transport import HOLD, Transport, key_header, store
 
@@ -169,13 +171,16 @@ class Sandbox:
         the same `name` does not start the command twice. But a sandbox forgets its commands when it is paused or moved.
         Waiting for an earlier command then raises NotFound, and a repeated call runs that command again.
         """
-        running, request = self._prepare(command, name, options, await_reader=on_output is not None)
+        later = large_input(options.get("stdin")) if on_output else None
+        if later:
+            del options["stdin"]
+        running, request = self._prepare(command, name, options, await_reader=bool(on_output), open_stdin=bool(later))
         record, owner = None, os.getpid()
         try:
             with _interrupt.creating():  # an interruption waits for this response, so the node must not delay it
                 record = self._transport.call(request, hold=0.0 if on_output or _interrupt.current() else HOLD)
             if on_output:
-                with contextlib.closing(running.follow()) as chunks:
+                with feeding(running, later), contextlib.closing(running.follow()) as chunks:
                     for chunk in chunks:
                         on_output(chunk)
             return CommandResult(self.id, record) if record["state"] == "finished" else running.wait()
@@ -384,18 +389,26 @@ class Sandbox:
         """Start a paused sandbox again with its files, and return when the sandbox accepts commands.
 
         `deadline` counts from the new start, and is by default the duration with which the sandbox was opened. If the
-        sandbox can't start, it keeps its files, and Paused is raised. If the sandbox is already running, the call can
-        only make the deadline later.
+        sandbox can't start, it keeps its files, and Paused is raised. If the start command of its template fails, it is
+        paused again, and Conflict is raised. If the sandbox is already running, the call can only make the deadline
+        later.
         """
-        record = self._transport.call(self._json("/resume", _deadline_in(deadline)), hold=_QUIET_WAIT)
-        if record["state"] != "running":
-            if because := record.get("waiting_because"):
+        first = record = self._transport.call(self._json("/resume", _deadline_in(deadline)), hold=_QUIET_WAIT)
+        because = first.get("waiting_because")
+        if first["state"] == "running" and not because:
+            return
+        if first["state"] != "running":
+            if because:
                 logging.getLogger("ecs").warning("the sandbox %s waits: %s", self.id, because)
             record = self.task._await_start()  # a repeated request would undo a pause that has come in between
         if paused := record.get("paused"):
             raise self._conflict("paused", f"is paused again: {paused.get('reason') or 'another call has paused it'}")
         if record["state"] == "finished":
             raise self._conflict("not_running", f"has ended as {record['outcome']}")
+        if failure := start_failure(self._transport, self.id, first.get("spec", {}).get("image", "")):
+            self.pause()  # the caller stops at the error, so the deadline would otherwise delete the files
+            repair = f"is paused again with its files, and `ecsctl resume --ignore-start {self.id}` lets you repair it"
+            raise self._conflict("start_command_failed", f"{repair}. Its start command has failed: {failure}")
 
     def fork(
         self, count: int = 1, *, deadline: Duration | None = None, idempotency_key: str | None = None
@@ -404,7 +417,8 @@ class Sandbox:
 
         You must close each copy yourself. A call to a copy waits until the copy has started. If the cluster accepts
         only some of the copies, `fork` closes the accepted copies and raises the cluster's error. With an
-        `idempotency_key`, the accepted copies stay open, so that you can repeat the call.
+        `idempotency_key`, the accepted copies stay open, so that you can repeat the call. A copy counts as refused if
+        the start command of its template fails.
         """
         if count < 1:
             raise ValueError("count must be at least 1")

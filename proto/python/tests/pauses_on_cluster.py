@@ -2,7 +2,9 @@
 
 import asyncio
 import os
+import time
 import uuid
+from collections.abc import Callable
 
 import ecs
 from on_cluster import IMAGE, Case
@@ -24,6 +26,43 @@ class Pauses(Case):
             box.pause()
         self.assertEqual(box.task.wait(60).outcome, "cancelled")
         self.assertRaises(ecs.NotRunning, box.resume)
+
+    def test_failing_saves_are_logged_once(self) -> None:
+        with self.client.sandbox(IMAGE, save_every=1) as box, self.assertLogs("ecs") as logs:
+            box.run("touch /.wh.x")
+            give_up = time.monotonic() + 60
+            while not box.task.status().get("save_error") and time.monotonic() < give_up:
+                time.sleep(0.1)
+            self.assertEqual([box.run("echo -n a").text for _ in range(2)], ["a", "a"])
+        self.assertEqual(len([line for line in logs.output if ".wh.x" in line]), 1)
+
+    def test_a_failed_start_command_fails_a_resume_and_a_fork(self) -> None:
+        with self.client.sandbox(IMAGE, env={"ECS_ON_START": "test ! -e /broken || { . /broken; exit 7; }"}) as origin:
+            image = origin.commit(uuid.uuid4().hex).name
+        self.addCleanup(self.client.remove_image, image)
+        for script in ("true", "sleep 3"):  # the second one outlasts the wait of the request
+            with self.client.sandbox(image) as box:
+                box.write_file("/broken", script)
+                if script == "true":
+                    self.assertRaisesRegex(ecs.Conflict, "exit code 7", box.fork)
+                box.pause()
+                self.assertRaisesRegex(ecs.Conflict, "paused again(.|\n)*exit code 7", box.resume)
+                self.assertTrue(box.task.status().get("paused"))
+
+    def test_a_large_input_does_not_stall_on_output(self) -> None:
+        data = os.urandom(4 << 20)
+
+        async def with_asyncio(id: str, on_output: Callable[[ecs.Chunk], object]) -> None:
+            async with ecs.AsyncClient(patience=5) as client:
+                await client.find_sandbox(id).run("cat", stdin=data, on_output=on_output)
+
+        with self.client.sandbox(IMAGE) as box:
+            chunks: list[ecs.Chunk] = []
+            asyncio.run(with_asyncio(box.id, chunks.append))
+            box.run("cat", stdin=data, on_output=chunks.append)
+            box.run("head -c 3", stdin=data, on_output=chunks.append)
+            self.assertTrue(b"".join(chunk.data for chunk in chunks) == data + data + data[:3])
+            self.assertRaises(ZeroDivisionError, box.run, "cat", stdin=data, on_output=lambda _: 1 / 0)
 
     def test_asyncio(self) -> None:
         async def main() -> None:

@@ -54,6 +54,13 @@ class Sandboxes(Case):
         said = "WARNING:ecs:the sandbox t1 waits for its image: {}.0 MiB of 20.0 MiB"
         self.assertEqual(logs.output, [said.format(2), said.format(12)])
 
+    def test_a_warning_during_a_command_is_logged_and_is_no_output(self):
+        events = lines(out(0, "a"), {"warning": "saving has failed"}, {"exit": {"stdout": {"bytes": 1}}})
+        chunks = []
+        with self.assertLogs("ecs") as logs:
+            self.box(RUNNING, events, ended()).run("true", on_output=chunks.append)
+        self.assertEqual((logs.output, [chunk.data for chunk in chunks]), (["WARNING:ecs:saving has failed"], [b"a"]))
+
     def test_a_repeated_start_has_the_same_name(self):
         box = self.box(CUT, problem(503, "unreachable"), RUNNING, ended(exit_code=3), ended())
         self.assertEqual(box.run("exit 3").exit_code, 3)

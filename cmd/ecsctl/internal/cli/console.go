@@ -93,6 +93,9 @@ func IsWriteError(err error) bool { return errors.As(err, new(*writeError)) }
 // SayWaiting says why a task has no node.
 func (c *Console) SayWaiting(id, because string) { c.Say("task %s waits: %s", id, Printable(because)) }
 
+// SayWarning prints a warning of the cluster; see api.WithWarnings.
+func (c *Console) SayWarning(text string) { c.Say("warning: %s", Printable(text)) }
+
 // Count returns a number with a noun whose plural ends in s, such as "1 item" or "2 items".
 func Count(n int, noun string) string {
 	if n == 1 {
