@@ -89,6 +89,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	all.start(ctx, "expire_images", s.images.Expire)
 	all.start(ctx, "pause_sandboxes", s.sandboxes.Pauses.Deadlines)
 	all.start(ctx, "expire_idle_sandboxes", pause.IdleTimeouts{Service: s.sandboxes.Pauses}.Run)
+	all.start(ctx, "retry_pauses", s.sandboxes.Pauses.RetryWanted)
 	all.start(ctx, "save_sandboxes", s.sandboxes.Pauses.SavePeriodically)
 	all.start(ctx, "store_sandbox_images", s.sandboxes.Pauses.StoreImagesEarly)
 	all.start(ctx, "send_files", func(ctx context.Context) error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })

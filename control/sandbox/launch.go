@@ -115,7 +115,7 @@ func (l *Launcher) awaitRoom(ctx context.Context, t *task.Task) *StartError {
 		return t.State != task.Pending || t.Paused != nil || l.Admission.Now().Sub(began) >= patience[l.State.Outlook(t)]
 	})
 	// If the task has been deleted, another request with the same idempotency key has withdrawn it. If it is paused without
-	// a new attempt, another request has given up its resume.
+	// a new attempt, another request has paused it.
 	if now == nil || err == nil && now.State == task.Pending && (now.Paused == nil || now.LastAttempt() == t.LastAttempt()) || endedForLackOfRoom(now) {
 		if full := l.noRoom(ctx, cmp.Or(now, t), l.Admission.Now().Sub(began)); full.Cause != SourceDown {
 			return full

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -22,13 +23,46 @@ type Lifecycle struct {
 }
 
 // Pause pauses an idle task, and returns it when that is done. A sandbox that waits for a node after a resume or a move
-// has its files saved already, so it only leaves the queue. If the sandbox has lost changes, it is kept, but the error has task.CodePaused.
+// has its files saved already, so it only leaves the queue. If the sandbox has lost changes, it is kept, but the error
+// has task.CodePaused. If its machine is lost, the pause fails, but the last save is kept.
 func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error) {
-	return unlessLost(l.Keep(ctx, t))
+	paused, err := l.pause(ctx, t)
+	if now := l.State.Snapshot().Task(t.ID); err != nil && now != nil && l.dialer.MachineLost(now) != nil {
+		_ = l.keepLastSave(ctx, now, false) // The caller gets the error of the pause in any case.
+	}
+	return unlessLost(paused, err)
 }
 
-// Keep is like Pause, but also succeeds if the loss of its container has paused the sandbox.
+// Keep is like Pause, for callers who would end a sandbox whose pause fails. It also succeeds if the sandbox has gone
+// back to its last save, or if it has a save and its machine does not respond. In the second case, the sandbox is
+// paused as soon as the machine responds, or else goes back to that save. TellRollback reports any loss later.
 func (l *Lifecycle) Keep(ctx context.Context, t *task.Task) (*task.Task, error) {
+	paused, err := l.pause(ctx, t)
+	now := l.State.Snapshot().Task(t.ID)
+	if err == nil || now == nil || now.Ending() {
+		return paused, err
+	}
+	silent := errors.Is(err, &api.Problem{Code: api.CodeUnreachable}) || errors.Is(err, pause.ErrUnreported)
+	if silent && l.keepLastSave(ctx, now, true) == nil {
+		return l.known(t.ID)
+	}
+	if now, _ = l.known(t.ID); now != nil && now.PausedByRollback() { // The lease has ended during the pause.
+		return l.pause(ctx, now)
+	}
+	return nil, err
+}
+
+// keepLastSave proposes state.KeepLastSave, and fails if the sandbox has no container or no save.
+func (l *Lifecycle) keepLastSave(ctx context.Context, t *task.Task, pauseLater bool) error {
+	if t.Live() == nil || t.Saved == nil || l.State.Snapshot().LogVersion() < state.LogVersionCallers {
+		return errors.ErrUnsupported
+	}
+	keep := state.KeepLastSave{AttemptID: t.Live().AttemptID(t.ID), PauseLater: pauseLater}
+	return l.Change(ctx, keep, "keep the last save of task "+string(t.ID))
+}
+
+// pause is like Pause, but also succeeds if the loss of its container has paused the sandbox.
+func (l *Lifecycle) pause(ctx context.Context, t *task.Task) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
 	for err == nil && (t.Paused == nil || t.PausedByRollback() && t.KeepsDeadline()) { // it may have been moved or placed meanwhile
 		if atRest(t) {
@@ -77,23 +111,35 @@ func (l *Lifecycle) Move(ctx context.Context, t *task.Task) (*task.Task, error) 
 
 func (l *Lifecycle) suspend(ctx context.Context, t *task.Task, cause task.PauseCause) error {
 	_, err := l.whileRunning(ctx, t, func(t *task.Task) error {
-		_, err := l.pauses.Pause(ctx, t, cause)
-		return err
+		return l.dialer.UntilLost(ctx, t, func(ctx context.Context) error {
+			_, err := l.pauses.Pause(ctx, t, cause)
+			return err
+		})
 	})
 	return err
 }
 
-// Resume puts a paused task into the queue, and returns any other idle task unchanged. deadlineIn is the time from the task's new start to
-// its deadline, and is capped at the run timeout. If deadlineIn is 0, the task's total timeout is used.
+// Resume puts a paused task into the queue. If the task is not paused, Resume only makes sure that no earlier request
+// pauses it; see task.Task.NotesResume. deadlineIn is the time from the task's new start to its deadline, and is capped
+// at the run timeout. If deadlineIn is 0, the task's total timeout is used.
 func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Duration) (*task.Task, error) {
+	return l.resume(ctx, t, deadlineIn, 0)
+}
+
+// resume is Resume with a ticket; see state.ResumeSandbox.
+func (l *Lifecycle) resume(ctx context.Context, t *task.Task, deadlineIn time.Duration,
+	ticket uint64) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
-	if err != nil || t.Paused == nil {
+	if err != nil || t.Paused == nil && !t.NotesResume() {
 		return t, err
 	}
-	if err := l.Admission.PermitAgain(t); err != nil {
-		return nil, err
+	if t.State == task.Pending {
+		if err := l.Admission.PermitAgain(t); err != nil {
+			return nil, err
+		}
 	}
 	resume := state.ResumeSandbox{Task: t.ID, After: t.LastAttempt(), For: deadlineIn, Repository: l.Admission.Policy().Registries.RepositoryOf(t.Spec.Image)}
+	resume.Ticket = ticket
 	var submitter access.Principal
 	if key := l.State.Snapshot().Key(t.Submitter()); key != nil {
 		submitter.Limits = key.Limits

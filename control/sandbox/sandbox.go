@@ -62,6 +62,7 @@ func New(cfg Config) *Service {
 	s.Lifecycle = &Lifecycle{Config: &cfg, dialer: s.Dialer, pauses: s.Pauses}
 	s.Dialer.Resume, s.Dialer.AskStart = s.Lifecycle.Resume, templates.AskStart
 	s.Launcher = &Launcher{Config: &cfg, dialer: s.Dialer, lifecycle: s.Lifecycle}
+	s.Dialer.CheckRestart = s.Launcher.AwaitRestart
 	s.Ports = tunnel.NewPool(s.Dialer)
 	s.Interpreter = &interpreter.Service{Commands: s.Dialer.Client, Ports: s.Ports.To, MAC: cfg.Admission.Sealer.MAC, Memory: cfg.Memory}
 	s.Builder = &templates.Builder{State: cfg.State, Dialer: s.Dialer, Committer: committer, Change: cfg.Change, Log: cfg.Log}

@@ -2,10 +2,12 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"ecs/control/sandbox/tunnel"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -17,6 +19,12 @@ const pauseAgainWithin = 5 * time.Minute
 // that command fails meanwhile, the error has api.CodeStartCommand, and the request must fail with it before it has any effect.
 // See tunnel.Dialer.AwaitRestart for until.
 func (l *Launcher) AwaitRestart(ctx context.Context, t *task.Task, until time.Time) error {
+	if t.Paused != nil { // It may have been resumed through another node, and must then not be paused again.
+		var err error
+		if t, err = l.lifecycle.current(ctx, t); err != nil {
+			return err
+		}
+	}
 	failure, err := l.dialer.AwaitRestart(ctx, t, until)
 	if err != nil || failure == "" {
 		return err
@@ -25,7 +33,41 @@ func (l *Launcher) AwaitRestart(ctx context.Context, t *task.Task, until time.Ti
 	if t.Paused != nil && !t.Spec.PauseAtDeadline {
 		outlook = l.pauseAgain(ctx, t)
 	}
-	return &api.Problem{Code: api.CodeStartCommand, Task: string(t.ID), Detail: fmt.Sprintf("the template has not become ready (%s): %s", outlook, failure)}
+	return startCommandProblem(t.ID, outlook, failure)
+}
+
+// ResumeUntilReady is like Lifecycle.ResumeAndWait, but also waits for the start command of the sandbox's template.
+// starting is true if the sandbox runs, and wait has ended before that command. If the command fails, the error has
+// api.CodeStartCommand, and a sandbox that was paused is paused again.
+func (l *Launcher) ResumeUntilReady(ctx context.Context, t *task.Task, in, wait time.Duration) (now *task.Task,
+	starting bool, err error) {
+	until := time.Now().Add(wait)
+	before, err := l.lifecycle.currentIdle(ctx, t)
+	if err != nil {
+		return nil, false, err
+	}
+	now, err = l.lifecycle.ResumeAndWait(ctx, before, in, wait)
+	if err != nil || now.State != task.Running {
+		return now, false, err
+	}
+	switch failure, err := l.dialer.AwaitRestart(ctx, before, until); {
+	case errors.Is(err, &api.Problem{Code: api.CodeNotReady}):
+		return now, true, nil
+	case err != nil:
+		return nil, false, tunnel.Problem(err)
+	case failure == "":
+		return now, false, nil
+	case before.Paused == nil: // The request that has resumed the sandbox decides what becomes of it.
+		return nil, false, startCommandProblem(t.ID, "it keeps its files", failure)
+	default:
+		return nil, false, startCommandProblem(t.ID, l.pauseAgain(ctx, now), failure)
+	}
+}
+
+// startCommandProblem returns the error for a failed start command. outlook says what has become of the sandbox.
+func startCommandProblem(id task.ID, outlook, failure string) error {
+	return &api.Problem{Code: api.CodeStartCommand, Task: string(id),
+		Detail: fmt.Sprintf("the template has not become ready (%s): %s", outlook, failure)}
 }
 
 // Join waits for the start command of a sandbox that another request is starting. If that command fails meanwhile, it returns

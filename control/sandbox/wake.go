@@ -3,6 +3,8 @@ package sandbox
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"ecs/control/state"
@@ -11,26 +13,25 @@ import (
 	"ecs/proto/api"
 )
 
-// IsResuming reports whether a sandbox has been resumed, but does not run yet.
-func IsResuming(t *task.Task) bool { return t.Saved != nil && t.ResumeFor > 0 }
-
-// Wake resumes a sandbox, and waits until it is ready. If there is no room, or its start command fails, the sandbox stays paused.
-// The errors are those of Lifecycle.Resume, or a *StartError.
+// Wake resumes a sandbox, and waits until it is ready. If there is no room, Wake withdraws its resume, so the
+// sandbox stays paused unless another caller has resumed it too. It also stays paused if its start command fails. The
+// errors are those of Lifecycle.Resume, or a *StartError.
 func (l *Launcher) Wake(ctx context.Context, t *task.Task, timeout time.Duration) (*task.Task, error) {
 	id, due, wasPaused := t.ID, time.Now().Add(StartWithin), t.Paused != nil
 	atFirst := timeout
 	if timeout > 0 { // a short timeout must not end the sandbox, and delete its files, before it is ready
 		atFirst = max(timeout, StartWithin)
 	}
-	t, err := l.lifecycle.Resume(ctx, t, atFirst)
+	own := ownResume{task: id, ticket: rand.Uint64() | 1, first: wasPaused}
+	defer l.withdrawResume(ctx, own)
+	t, err := l.lifecycle.resume(ctx, t, atFirst, own.ticket)
 	if err != nil {
 		return nil, err
 	}
-	defer l.leaveQueue(ctx, id)
-	if full := l.awaitRoom(ctx, t); full != nil && l.leaveQueue(ctx, id) {
+	if full := l.awaitRoom(ctx, t); full != nil && l.withdrawResume(ctx, own) {
 		return nil, full
 	}
-	t, err = l.State.AwaitTask(ctx, t, view.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || !IsResuming(t) })
+	t, err = l.State.AwaitTask(ctx, t, view.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || !t.IsResuming() })
 	switch {
 	case t == nil || t.Ending():
 		return nil, l.dialer.NotRunning(id, t)
@@ -59,17 +60,33 @@ func (l *Launcher) Wake(ctx context.Context, t *task.Task, timeout time.Duration
 	return l.lifecycle.known(id)
 }
 
-// leaveQueue pauses a resumed sandbox again if it still waits for a node. Otherwise it would start when nobody expects
-// that, and its timeout might end it. It returns false if the sandbox has got a node.
-func (l *Launcher) leaveQueue(ctx context.Context, id task.ID) bool {
+// ownResume identifies the resume of one call.
+type ownResume struct {
+	task   task.ID
+	ticket uint64 // is never 0
+	first  bool   // the call has found the sandbox paused
+}
+
+// withdrawResume takes back a call's resume if the sandbox does not run yet. Otherwise the sandbox would start when
+// nobody expects that, and its timeout might end it. withdrawResume returns false if the sandbox has got a node.
+func (l *Launcher) withdrawResume(ctx context.Context, own ownResume) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
-	if t := l.State.Snapshot().Task(id); t != nil && t.State == task.Pending && IsResuming(t) {
-		if err := l.Change(ctx, state.PauseWaiting{Task: id, After: t.LastAttempt()}, "pause task "+string(id)); err != nil {
-			l.Log.WarnContext(ctx, "a sandbox whose resume was refused stays in the queue", "task", id, "err", err)
+	sn := l.State.Snapshot()
+	var withdraw state.Command
+	switch t := sn.Task(own.task); {
+	case t == nil || !t.IsResuming():
+	case slices.Contains(t.ResumeTickets, own.ticket):
+		withdraw = state.WithdrawResume{Task: t.ID, Ticket: own.ticket}
+	case sn.LogVersion() < state.LogVersionCallers && own.first: // Such a log does not know the later callers.
+		withdraw = state.PauseWaiting{Task: t.ID, After: t.LastAttempt()}
+	}
+	if withdraw != nil {
+		if err := l.Change(ctx, withdraw, "withdraw the resume of task "+string(own.task)); err != nil {
+			l.Log.WarnContext(ctx, "a sandbox whose resume was refused stays in the queue", "task", own.task, "err", err)
 		}
 	}
-	t := l.State.Snapshot().Task(id)
+	t := l.State.Snapshot().Task(own.task)
 	return t == nil || t.Live() == nil
 }
 

@@ -27,6 +27,7 @@ type assistant struct {
 	server   *exec.Cmd
 	called   []string
 	progress chan *mcp.ProgressNotificationParams // the first few
+	stderr   string                               // a part of what the server is to print; empty if it is to print nothing
 }
 
 type toolArgs = map[string]any
@@ -66,12 +67,14 @@ func (c *cluster) assistant(t *testing.T, flags ...string) *assistant {
 	if err != nil {
 		t.Fatal(err)
 	}
+	a := &assistant{ClientSession: session, t: t, server: server, progress: progress}
 	t.Cleanup(func() {
-		if err := session.Close(); err != nil || stderr.Len() > 0 {
+		err := session.Close()
+		if err != nil || a.stderr == "" && stderr.Len() > 0 || !strings.Contains(stderr.String(), a.stderr) {
 			t.Errorf("ecsctl mcp has ended with %v: %s", err, &stderr)
 		}
 	})
-	return &assistant{ClientSession: session, t: t, server: server, progress: progress}
+	return a
 }
 
 func (a *assistant) try(tool string, args toolArgs) (text string, refused bool) {

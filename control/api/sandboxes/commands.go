@@ -79,13 +79,21 @@ func (h *Resource) startAndFeed(w http.ResponseWriter, r *route.Request, box con
 		defer cancel()
 		switch _, err := box.Input(feeding, cmd.Name, 0, bytes.NewReader(input), true); {
 		case errors.Is(err, context.DeadlineExceeded), sandbox.RefusedAs(err, sandbox.TooMany):
-			return nil, route.Refusal(api.CodeInputUnread, "the command "+cmd.Name+" runs, but has not read all of its stdin yet; "+
-				"repeat the request with that name, or give a slow command its input in a file")
+			return nil, inputUnread(cmd)
 		case err != nil && !sandbox.RefusedAs(err, sandbox.InputClosed): // a command need not read its input
 			return nil, err
 		}
 		return box.Result(ctx, cmd.Name, max(0, time.Until(until)))
 	})
+}
+
+func inputUnread(cmd sandbox.Command) error {
+	remedy := "repeat the request with that name, or give a slow command its input in a file"
+	if cmd.AwaitReader {
+		remedy = "it may be waiting for a reader, so follow its output while you repeat the request with that name"
+	}
+	return route.Refusal(api.CodeInputUnread,
+		"the command "+cmd.Name+" runs, but has not read all of its stdin yet; "+remedy)
 }
 
 func commandPath(id task.ID, name string) string {
@@ -193,6 +201,7 @@ func (h *Resource) answer(w http.ResponseWriter, r *route.Request, box container
 		status = unfinished
 	}
 	out.Status.Name = name
+	h.setWarning(w, r.Task) // A save may have failed during the wait.
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = codec.WriteCommand(w, out.Status, kept) // an error means that the client has disconnected

@@ -1,6 +1,7 @@
 package sandboxes
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -89,8 +90,20 @@ func (h Saving) resume(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	t, err := named(r, h.State.FindOwnTask)
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	var starting bool
+	// The Go client waits for a start command by itself, and `ecsctl resume --ignore-start` relies on that.
+	if wait == 0 || r.UserAgent() == api.UserAgent {
 		t, err = h.Sandboxes.Lifecycle.ResumeAndWait(r.Context(), t, in, wait)
+	} else {
+		t, starting, err = h.Sandboxes.Launcher.ResumeUntilReady(r.Context(), t, in, wait)
+	}
+	if starting {
+		v := codec.RenderTask(t, h.State.Snapshot())
+		v.WaitingBecause = "it is not known yet whether the start command of its template succeeds"
+		return route.WriteJSON(w, http.StatusAccepted, v)
 	}
 	if err == nil && t.State != task.Running {
 		return h.answer(w, r, http.StatusAccepted, t, nil)
@@ -112,10 +125,13 @@ func (h Saving) fork(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	copies, err := h.Fork(r, t, q.Count, time.Duration(q.DeadlineIn))
+	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) { // Only a repetition can tell which copies exist.
+		return err
+	}
+	copies, notReady := h.Sandboxes.Launcher.AwaitCopies(r.Context(), copies)
 	var answer api.Forks
-	if err != nil {
-		// Only a repetition can tell which copies exist after an unknown outcome.
-		if len(copies) == 0 || errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
+	if err = cmp.Or(notReady, err); err != nil {
+		if len(copies) == 0 {
 			return err
 		}
 		answer.Refused, _ = h.Problems.Describe(r, err)

@@ -43,6 +43,10 @@ func (h *Resource) follow(w http.ResponseWriter, r *route.Request, box container
 	streams := [2]*followedStream{newFollowedStream(lines, api.Stdout, stdout), newFollowedStream(lines, api.Stderr, stderr)}
 	var timers sync.WaitGroup
 	timers.Go(func() { lines.keepOpen(ctx) })
+	if r.Header.Get(api.HeaderWarningEvents) == "true" {
+		known := w.Header().Get(api.HeaderWarning)
+		timers.Go(func() { h.sendWarnings(ctx, box.task, known, lines) })
+	}
 	for _, s := range streams {
 		timers.Go(func() { s.flushWhenDue(ctx) })
 	}

@@ -78,6 +78,7 @@ func (h *Resource) inside(serve func(http.ResponseWriter, *route.Request, contai
 			return err
 		}
 		r.RemoveDeadline()
+		h.setWarning(w, t.ID)
 		if err = h.awaitRestart(r, t); err == nil {
 			err = serve(w, r, container{h.Sandboxes.Dialer.Client(t), t})
 		}

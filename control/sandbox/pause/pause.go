@@ -33,7 +33,8 @@ const (
 	maxReason = 1000
 )
 
-var errUnreported = &task.Error{Code: task.CodeUnknown, Message: "the files of the sandbox are saved, but its machine has not confirmed the end of its processes; repeat the request"}
+// ErrUnreported means that a pause has saved the files, but may not have ended the processes.
+var ErrUnreported = &task.Error{Code: task.CodeUnknown, Message: "the files of the sandbox are saved, but its machine has not confirmed the end of its processes; repeat the request"}
 
 // Agents freezes sandboxes; see relay.Saves.
 type Agents interface {
@@ -69,8 +70,8 @@ func (s *Service) pauseUnused(ctx context.Context, t *task.Task, cause task.Paus
 	var patience time.Duration
 	switch {
 	case err == nil:
-		patience, err = reportWithin, errUnreported
-	case errors.Is(err, relay.ErrSaveBroken), errors.Is(err, errUnreported):
+		patience, err = reportWithin, ErrUnreported
+	case errors.Is(err, relay.ErrSaveBroken), errors.Is(err, ErrUnreported):
 		patience = verdictWithin
 	}
 	if now := s.awaitEnd(ctx, attempt, patience); now != nil && now.EndedSaved(attempt.Attempt) {
@@ -109,7 +110,7 @@ func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCau
 			}
 			err := frozen.End()
 			if errors.Is(err, relay.ErrSaveBroken) {
-				return errUnreported
+				return ErrUnreported
 			}
 			return err
 		},

@@ -39,11 +39,27 @@ type reached struct {
 
 // target returns the task once the call can go to its live attempt, and the start command there is over.
 func (c *followingCall) target(t *task.Task) (*task.Task, error) {
+	if err := c.checkRestart(t); err != nil {
+		return nil, err
+	}
 	now, _, err := c.dialer.ready(c.ctx, c.waits, c.due, func() (*task.Task, error) { return c.dialer.place(c.ctx, t, c.due, c.reached) })
 	if least := c.dialer.Limits.Reply / 4; err == nil && c.waits.waitsFor(now) && time.Until(c.due) < least {
 		c.due = time.Now().Add(least) // the start command has used up the time for the reply
 	}
 	return now, err
+}
+
+// checkRestart reports a failed start command to a call that was meant for a container which has ended. Handlers ask
+// for such a failure before they make a call, but a node that lags does not know then that the sandbox restarts.
+func (c *followingCall) checkRestart(t *task.Task) error {
+	now := c.dialer.State.Snapshot().Task(t.ID)
+	if c.waits != afterRestart || t.State != task.Running || now == nil || now.IsLive(t.LastAttempt()) {
+		return nil
+	}
+	if !c.waits.waitsFor(now) || c.reached.hasEnded(now) || now.RolledBackSince(t) { // Dialer.place decides these.
+		return nil
+	}
+	return c.dialer.CheckRestart(c.ctx, now, c.due)
 }
 
 // place returns the task once it has an attempt for a call. A request does not continue through a rollback, because its
@@ -150,7 +166,7 @@ func (s *Dialer) awaitAttempt(ctx context.Context, t *task.Task, due time.Time) 
 	case now.Paused != nil:
 		return now, nil
 	case takesCalls(now):
-		return now, s.machineLost(now)
+		return now, s.MachineLost(now)
 	case err != nil && !errors.Is(err, view.ErrTimeUp):
 		return nil, err
 	case now.Live() != nil && now.Recovery == task.RecoverySought:

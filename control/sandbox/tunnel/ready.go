@@ -61,12 +61,12 @@ func (s *Dialer) StartOf(ctx context.Context, t *task.Task) (Start, error) {
 }
 
 // patience says for which containers a call waits until their start command is ready. Only the first container of a sandbox
-// has a creator, who decides for itself whether to wait.
+// that is no fork has a creator, who decides for itself whether to wait.
 type patience int
 
 const (
 	atOnce       patience = iota
-	afterRestart          // it waits in all containers but the first
+	afterRestart          // it waits in all containers but that first one
 	afterStart            // it waits in all containers
 )
 
@@ -76,7 +76,7 @@ func (p patience) waitsFor(t *task.Task) bool {
 	switch {
 	case p == atOnce, !task.IsStoredImage(t.Spec.Image), !t.Spec.Idle:
 		return false
-	case p == afterRestart && (t.LastAttempt() == 0 || t.IsLive(1)):
+	case p == afterRestart && t.ForkOf == "" && (t.LastAttempt() == 0 || t.IsLive(1)):
 		return false
 	}
 	return a == nil || a.StartedAt.IsZero() || time.Since(a.StartedAt) <= ReadyWithin
@@ -89,8 +89,8 @@ func (s *Dialer) AwaitReady(ctx context.Context, t *task.Task) (failure string, 
 	return s.awaitFailure(ctx, t, afterStart, time.Time{})
 }
 
-// AwaitRestart is like AwaitReady, but does not wait for the first container of a sandbox. It fails with api.CodeNotReady when
-// until has come, unless that is zero.
+// AwaitRestart is like AwaitReady, but does not wait for the first container of a sandbox that is no fork. It fails
+// with api.CodeNotReady when until has come, unless that is zero.
 func (s *Dialer) AwaitRestart(ctx context.Context, t *task.Task, until time.Time) (failure string, err error) {
 	return s.awaitFailure(ctx, t, afterRestart, until)
 }

@@ -51,11 +51,14 @@ type Dialer struct {
 	Resume func(ctx context.Context, t *task.Task, deadlineIn time.Duration) (*task.Task, error)
 	// AskStart waits for the start command in a container; see package templates.
 	AskStart func(context.Context, sandbox.Client) (Start, error)
+	// CheckRestart fails if a call has to wait for a start command that fails; see Launcher.AwaitRestart in package
+	// control/sandbox.
+	CheckRestart func(ctx context.Context, t *task.Task, until time.Time) error
 
 	starts starts
 }
 
-// NewDialer returns a Dialer whose fields Resume and AskStart have yet to be set.
+// NewDialer returns a Dialer whose fields Resume, AskStart and CheckRestart have yet to be set.
 func NewDialer(state *view.View, agents Agents, limits Limits, log *slog.Logger) *Dialer {
 	return &Dialer{State: state, Agents: agents, Limits: limits, Log: log, starts: starts{asking: shares.NewTurns(1)}}
 }
@@ -102,15 +105,18 @@ func (s *Dialer) callTo(ctx context.Context, t *task.Task, due time.Time) *helpe
 	return c
 }
 
-// machineLost returns an error if the leader has declared the task's machine lost. The task itself ends only when its
+// MachineLost returns an error if the leader has declared the task's machine lost. The task itself ends only when its
 // lease expires, which may take minutes, because until then the machine may reconnect with the task still running.
-func (s *Dialer) machineLost(t *task.Task) error {
+func (s *Dialer) MachineLost(t *task.Task) error {
+	if t.Live() == nil {
+		return nil
+	}
 	if n := s.State.Snapshot().Node(t.Live().Node); n == nil || n.Status != task.Lost {
 		return nil
 	}
 	then := "the task ends as node_lost, and its files and processes are gone"
 	if t.Saved != nil {
-		then = "the sandbox is paused with the files that were last saved"
+		then = "the sandbox is paused with the files that were last saved, at " + t.Saved.At.UTC().Format(time.RFC3339)
 	}
 	return &api.Problem{Code: api.CodeUnreachable, Task: string(t.ID), Detail: fmt.Sprintf(
 		"the task's machine is lost. Unless it comes back within the task's lease of %s, %s", api.Duration(t.Spec.Lease), then)}

@@ -149,15 +149,7 @@ func (s *Service) putConfig(ctx context.Context, owner string, configuration []b
 // WithEnv stores a copy of an image that has additional or changed variables, and returns its digest. The original is
 // deleted unless something uses it.
 func (s *Service) WithEnv(ctx context.Context, owner, digest string, env []string) (string, error) {
-	original := s.state.Snapshot().Images().Blob(owner, digest)
-	if original == nil {
-		return "", state.ErrLayersMissing
-	}
-	var text []byte
-	if err := s.blobs.read(ctx, original, 0, func(data []byte) error { text = append(text, data...); return nil }); err != nil {
-		return "", err
-	}
-	c, err := parseConfig(text)
+	c, err := s.readConfig(ctx, owner, digest)
 	if err != nil {
 		return "", err
 	}
@@ -167,6 +159,31 @@ func (s *Service) WithEnv(ctx context.Context, owner, digest string, env []strin
 		s.DropUnused(ctx, owner, digest)
 	}
 	return changed, err
+}
+
+// Env returns the variables that an image sets, as NAME=value.
+func (s *Service) Env(ctx context.Context, owner, digest string) ([]string, error) {
+	c, err := s.readConfig(ctx, owner, digest)
+	if err != nil {
+		return nil, err
+	}
+	return c.Config.Env, nil
+}
+
+func (s *Service) readConfig(ctx context.Context, owner, digest string) (*config, error) {
+	image := s.state.Snapshot().Images().Blob(owner, digest)
+	if image == nil {
+		return nil, state.ErrLayersMissing
+	}
+	var text []byte
+	err := s.blobs.read(ctx, image, 0, func(data []byte) error {
+		text = append(text, data...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return parseConfig(text)
 }
 
 // Describe returns the API representation of a named image. The image must exist in the given state.Images.

@@ -67,6 +67,13 @@ func (h *FakeHelper) Fail(away, refusals []error) {
 	h.away, h.refusals = away, refusals
 }
 
+// Refusals returns how many of the refusals that were passed to Fail are left.
+func (h *FakeHelper) Refusals() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.refusals)
+}
+
 // Seen returns the requests that have reached the helper, and the bytes that followed them.
 func (h *FakeHelper) Seen() ([]sandbox.Request, string) {
 	h.mu.Lock()

@@ -3,7 +3,9 @@ package lifecycle
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -13,8 +15,8 @@ import (
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
 	"ecs/control/intake"
-	"ecs/control/sandbox"
 	"ecs/internal/task"
+	"ecs/internal/text"
 )
 
 // Resource serves the calls.
@@ -81,7 +83,7 @@ type lifecycle struct {
 }
 
 func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
-	s := Sandbox{ID: string(t.ID), Template: templates.ID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
+	s := Sandbox{ID: string(t.ID), Template: templates.ID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: h.metadata(t),
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
 		Internet: t.Spec.Network == task.NetworkEgress || len(t.Spec.AllowHosts) > 0,
 		State:    stateRunning, ClientID: "ecs", EnvdVersion: e2b.EnvdVersion, Domain: h.domain(r)}
@@ -96,10 +98,26 @@ func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
 	}
 	if t.Paused != nil {
 		s.State, s.EndAt = statePaused, t.Expires()
-	} else if sandbox.IsResuming(t) {
+	} else if t.IsResuming() {
 		s.EndAt = h.Now().Add(t.ResumeFor)
 	}
 	return s
+}
+
+// metadataSaveError is the entry of a sandbox's metadata that says why its saves fail. E2B's SDKs show no other field
+// that could tell their users, unless it changes the result of a command.
+const metadataSaveError = "ecs_save_error"
+
+func (h *Resource) metadata(t *task.Task) map[string]string {
+	if t.SaveWarning(h.Now()) == "" {
+		return t.Spec.Labels
+	}
+	// The value is cut to the limit for metadata, because callers may pass all of it to a new sandbox.
+	const most = 256
+	failure := text.Line(cmp.Or(t.SaveError, t.PauseError), text.Escaped)
+	all := map[string]string{metadataSaveError: strings.ToValidUTF8(failure[:min(len(failure), most)], "")}
+	maps.Copy(all, t.Spec.Labels)
+	return all
 }
 
 // domain returns the domain for port URLs, or the API's host if the cluster has no such domain that this caller can reach. A subdomain of

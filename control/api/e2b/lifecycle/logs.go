@@ -63,6 +63,9 @@ func (h *Resource) logs(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	entries := lifeEvents(t)
+	if warning := t.SaveWarning(h.Now()); warning != "" {
+		entries = append(entries, lifeEvent(unsavedSince(t), "warn", warning))
+	}
 	if t.State == task.Running {
 		entries = append(entries, h.commandEvents(r, t, q.from)...)
 	}
@@ -99,6 +102,14 @@ func lifeEvents(t *task.Task) []logEntry {
 		events = append(events, endEvent(t.FinishedAt, "The sandbox has ended", t.Result.Outcome, t.Result.Reason))
 	}
 	return events
+}
+
+// unsavedSince returns the time from which a running sandbox's changes are not saved.
+func unsavedSince(t *task.Task) time.Time {
+	if t.SavedWhileRunning() {
+		return t.Saved.At
+	}
+	return t.Live().StartedAt
 }
 
 func endEvent(at time.Time, message string, outcome task.Outcome, reason string) logEntry {

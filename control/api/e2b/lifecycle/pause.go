@@ -8,7 +8,6 @@ import (
 
 	"ecs/control/api/e2b"
 	"ecs/control/api/route"
-	"ecs/control/sandbox"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -46,14 +45,24 @@ func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	return h.connectTo(w, r, t, timeout)
+}
+
+func (h *Resource) connectTo(w http.ResponseWriter, r *route.Request, t *task.Task, timeout time.Duration) (err error) {
 	status := http.StatusOK
-	if t.Paused == nil && !sandbox.IsResuming(t) && timeout > 0 {
+	if t.PauseWanted { // The caller takes the sandbox for paused, and a resume cancels the wanted pause.
+		status = http.StatusCreated
+		if t, err = h.Sandboxes.Lifecycle.Resume(r.Context(), t, timeout); err != nil {
+			return err
+		}
+	}
+	if t.Paused == nil && !t.IsResuming() && timeout > 0 {
 		r.Details = []slog.Attr{slog.Duration("in", timeout)}
 		if t, err = h.Sandboxes.Launcher.Extend(r.Context(), t, timeout); errors.Is(err, &task.Error{Code: task.CodePaused}) {
 			t, err = h.FindCurrent(r, r.PathValue("id")) // it has been paused in the meantime
 		}
 	}
-	if err == nil && (t.Paused != nil || sandbox.IsResuming(t)) {
+	if err == nil && (t.Paused != nil || t.IsResuming()) {
 		status = http.StatusCreated
 		t, err = h.wake(r, t, timeout)
 	} else if err == nil {
@@ -79,7 +88,9 @@ func (h *Resource) resume(w http.ResponseWriter, r *route.Request) error {
 		return err
 	case autoPause && !t.Spec.PauseAtDeadline:
 		return e2b.Unsupported("switching autoPause on at a resume; set it when you create the sandbox")
-	case t.Paused == nil && !sandbox.IsResuming(t):
+	case t.PauseWanted:
+		return h.connectTo(w, r, t, timeout)
+	case t.Paused == nil && !t.IsResuming():
 		return &e2b.Error{Status: http.StatusConflict, Message: "the sandbox is running already"}
 	}
 	if t, err = h.wake(r, t, timeout); err != nil {

@@ -1,0 +1,54 @@
+package pause
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"ecs/internal/shares"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+// RetryWanted pauses each sandbox that has task.Task.PauseWanted once its machine responds again. It runs on the leader
+// until ctx ends.
+func (s *Service) RetryWanted(ctx context.Context) error {
+	var working sync.WaitGroup
+	defer working.Wait()
+	var begun sync.Map // of task.ID
+	turns := shares.NewPool(allPauses)
+	for {
+		sn := s.State.Snapshot()
+		for t := range sn.Live() {
+			if !t.PauseWanted {
+				continue
+			}
+			if _, known := begun.LoadOrStore(t.ID, true); !known {
+				working.Go(func() {
+					defer begun.Delete(t.ID)
+					s.retryWanted(ctx, turns, t.Owner, t.ID)
+				})
+			}
+		}
+		if wait.Sleep(ctx, findEvery) != nil || wait.Signal(ctx, sn.Watch()) != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// retryWanted tries to pause one sandbox until that is no longer wanted, or ctx ends.
+func (s *Service) retryWanted(ctx context.Context, turns *shares.Pool, owner string, id task.ID) {
+	backoff := wait.Backoff{First: time.Second, Longest: 10 * time.Second}
+	for wanted := true; wanted && backoff.Wait(ctx) == nil; {
+		if turns.Await(ctx, owner, 1) != nil {
+			return
+		}
+		sn := s.State.Snapshot()
+		t := sn.Task(id)
+		wanted = t != nil && t.PauseWanted
+		if wanted && t.Live() != nil && savable(sn, t.Live().AttemptID(id)) != nil {
+			_, _ = s.Pause(ctx, t, task.PauseRequested) // Pause logs its error, and the next round tries again.
+		}
+		turns.Release(owner, 1)
+	}
+}

@@ -1,0 +1,25 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+)
+
+// PostE2B makes a call of E2B's API without a body, and returns the status and the body of the response.
+func (cl *Client) PostE2B(ctx context.Context, node *Control, path string) (int, string, error) {
+	url := fmt.Sprintf("http://%s:%d%s", node.host.Name(), httpPort, path)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
+	if err != nil {
+		return 0, "", err
+	}
+	req.Header.Set("X-Api-Key", fmt.Sprintf("e2b_%x", cl.User+":secret"))
+	resp, err := cl.http.Do(req)
+	if err != nil {
+		return 0, "", err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(body), err
+}
