@@ -9,7 +9,8 @@ import (
 )
 
 func (s *Server) backupsConfig() backups.Config {
-	c := backups.Config{Cluster: s.cfg.Cluster, Node: s.cfg.Name, State: s.peers, Store: s.objects, Term: s.replica.Term, Log: s.cfg.Log,
+	c := backups.Config{Cluster: s.cfg.Cluster, Node: s.cfg.Name, State: s.peers, Store: s.objects,
+		Monitor: s.monitor, Term: s.replica.Term, Log: s.cfg.Log,
 		Policy: func() backups.Policy { return s.settings.Current().Backups }}
 	if signer := s.cfg.Authority; signer != nil {
 		c.Keys = func() backupfile.Keys {
@@ -20,11 +21,11 @@ func (s *Server) backupsConfig() backups.Config {
 	return c
 }
 
-// backUp makes the backups that are due, until ctx ends. A restored node makes none while the earlier cluster
-// may still run, because they would pass for the newest backups of that cluster.
-func (s *Server) backUp(ctx context.Context) error {
+// runForBackups runs a loop of backups.Service until ctx ends. A restored node waits while the earlier cluster may still
+// run, because its backups would pass for the newest ones of that cluster.
+func (s *Server) runForBackups(ctx context.Context, loop func(context.Context) error) error {
 	if err := wait.Signal(ctx, s.peers.Synced()); err != nil {
 		return err
 	}
-	return s.Membership.Undisputed(ctx, s.backups.Run)
+	return s.Membership.Undisputed(ctx, loop)
 }

@@ -11,7 +11,6 @@ import (
 
 	"ecs/control/cluster/settings"
 	"ecs/control/sandbox/pause"
-	"ecs/control/store/backups"
 	"ecs/control/store/inputs"
 	"ecs/internal/wait"
 )
@@ -100,7 +99,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	all.start(ctx, "finalize_upgrade", s.upgrader.Lead)
 	all.start(ctx, "clean_store", func(ctx context.Context) error { return s.Membership.Undisputed(ctx, s.cleaner.Lead) })
 	all.start(ctx, "prune_backups", func(ctx context.Context) error {
-		return s.Membership.Undisputed(ctx, backups.NewPruner(s.backupsConfig()).Lead)
+		return s.Membership.Undisputed(ctx, s.backups.NewPruner().Lead)
 	})
 	following := func(duty string, run func(context.Context, *settings.Values) error, names ...string) {
 		all.start(ctx, duty, func(ctx context.Context) error { return s.settings.Follow(ctx, names, run) })

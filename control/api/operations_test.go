@@ -112,6 +112,8 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"POST /v2/images/warm":        call(post, "/v2/images/warm", `{"image":"busybox:1","count":1}`),
 		"GET /v2/cluster":             call(get, "/v2/cluster", ""),
 		"POST /v2/cluster/backups":    call(post, "/v2/cluster/backups", ""),
+		"GET /v2/cluster/backups":     call(get, "/v2/cluster/backups?verify=true", ""),
+		"DELETE /v2/cluster/backups":  call(http.MethodDelete, "/v2/cluster/backups?missing=true", ""),
 		"POST /v2/cluster/snapshot":   call(post, "/v2/cluster/snapshot", ""),
 		"POST /v2/cluster/gossip-key": call(post, "/v2/cluster/gossip-key", ""),
 		"GET /v2/usage":               call(get, "/v2/usage", ""),

@@ -73,6 +73,7 @@ func allowedCallers() map[string]string {
 		"GET /v2/cluster/sweep": operators, "POST /v2/cluster/sweep": adminsOnly,
 
 		"POST /v2/cluster/snapshot": savers, "POST /v2/cluster/backups": savers,
+		"GET /v2/cluster/backups": operators, "DELETE /v2/cluster/backups": adminsOnly,
 
 		"POST /v2/nodes/:id/leave": adminsOnly, "POST /v2/cluster/gossip-key": adminsOnly, "POST /v2/cluster/upgrade": adminsOnly,
 		"GET /v2/keys": adminsOnly, "POST /v2/keys": adminsOnly, "PATCH /v2/keys/:id": adminsOnly, "DELETE /v2/keys/:id": adminsOnly,

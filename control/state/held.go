@@ -58,6 +58,16 @@ func (sn *Snapshot) HeldResultsOf(id task.ID) (held bool) {
 	return held
 }
 
+// HeldBytesFor returns what Backups.HeldBytes would be if only some of the backups were left.
+func (sn *Snapshot) HeldBytesFor(left Backups) (bytes int64) {
+	for f := range sn.held.Scan {
+		if f.layer && left.need(f) {
+			bytes += f.bytes
+		}
+	}
+	return bytes
+}
+
 // need reports whether one of the backups needs a folder.
 func (x Backups) need(f heldFolder) bool {
 	replaced := false // by a newer backup in the store

@@ -3,9 +3,12 @@ package backupfile
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"slices"
 	"strings"
@@ -72,6 +75,30 @@ func (c Catalog) Add(ctx context.Context, e Entry) error {
 	return c.Store.Create(ctx, c.dir()+e.ID+entrySuffix, text)
 }
 
+// Checksum returns what Catalog.Checksum finds after Add. stream is a SHA-256 hash of the backup's stream, and is changed.
+func (e Entry) Checksum(stream hash.Hash) (string, error) {
+	text, err := json.Marshal(e)
+	return checksumOf(stream, text), err
+}
+
+// Checksum reads a whole backup, and returns the SHA-256 of its stream followed by the text of its entry, in
+// hexadecimal. Stored data depends on this definition. The errors are those of Get.
+func (c Catalog) Checksum(ctx context.Context, e Entry) (string, error) {
+	content := e.Open(ctx, c.Store)
+	defer content.Close()
+	sum := sha256.New()
+	if _, err := io.Copy(sum, content); err != nil {
+		return "", err
+	}
+	text, err := c.read(ctx, e.ID)
+	return checksumOf(sum, text), err
+}
+
+func checksumOf(stream hash.Hash, entry []byte) string {
+	stream.Write(entry)
+	return hex.EncodeToString(stream.Sum(nil))
+}
+
 // Remove takes a backup off the list. It is no error if the backup is not listed.
 func (c Catalog) Remove(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestWithin)
@@ -81,14 +108,7 @@ func (c Catalog) Remove(ctx context.Context, id string) error {
 
 // Get returns the entry of a backup. The error is objectstore.ErrNotFound, objectstore.ErrDamaged, or one of a store that fails.
 func (c Catalog) Get(ctx context.Context, id string) (e Entry, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestWithin)
-	defer cancel()
-	content, err := c.Store.Read(ctx, c.dir()+id+entrySuffix, 0, maxEntry)
-	if err != nil {
-		return e, err
-	}
-	defer content.Close()
-	text, err := io.ReadAll(content)
+	text, err := c.read(ctx, id)
 	if err != nil {
 		return e, err
 	}
@@ -96,6 +116,18 @@ func (c Catalog) Get(ctx context.Context, id string) (e Entry, err error) {
 		return Entry{}, objectstore.ErrDamaged
 	}
 	return e, nil
+}
+
+// read returns the text of a backup's entry.
+func (c Catalog) read(ctx context.Context, id string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestWithin)
+	defer cancel()
+	content, err := c.Store.Read(ctx, c.dir()+id+entrySuffix, 0, maxEntry)
+	if err != nil {
+		return nil, err
+	}
+	defer content.Close()
+	return io.ReadAll(content)
 }
 
 // IDs returns the IDs of the listed backups.

@@ -76,27 +76,45 @@ func (f Folder) findExcept(ctx context.Context, name string, size int64, known m
 		if known[f.object(name, offset)] {
 			continue
 		}
-		length := min(PartBytes, size-offset)
-		blocks := (length + BlockBytes - 1) / BlockBytes
-		if err := f.findByte(ctx, f.object(name, offset), length+blocks*crc32.Size-1); err != nil {
+		found, err := f.bytesFromLast(ctx, name, size, offset)
+		if err != nil {
 			return err
+		}
+		if found == 0 {
+			return ErrNotFound
 		}
 	}
 	return nil
 }
 
-func (f Folder) findByte(ctx context.Context, object string, offset int64) error {
+// CheckLengths is like Find, but returns ErrDamaged if an object is too short or too long.
+func (f Folder) CheckLengths(ctx context.Context, name string, size int64) error {
+	for offset := int64(0); offset < size; offset += PartBytes {
+		found, err := f.bytesFromLast(ctx, name, size, offset)
+		if err != nil {
+			return err
+		}
+		if found != 1 {
+			return ErrDamaged
+		}
+	}
+	return nil
+}
+
+// bytesFromLast reads two bytes of the object that begins at an offset of a stream, from where its last byte should be.
+// It returns how many it gets, which is 0 if the object is too short, and 2 if the object is too long.
+func (f Folder) bytesFromLast(ctx context.Context, name string, size, offset int64) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTries*readSilence)
 	defer cancel()
-	content, err := f.Store.Read(ctx, object, offset, 1)
+	length := min(PartBytes, size-offset)
+	blocks := (length + BlockBytes - 1) / BlockBytes
+	content, err := f.Store.Read(ctx, f.object(name, offset), length+blocks*crc32.Size-1, 2)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer content.Close()
-	if _, err = io.ReadFull(content, make([]byte, 1)); errors.Is(err, io.EOF) {
-		return ErrNotFound
-	}
-	return err
+	found, err := io.ReadAll(content)
+	return len(found), err
 }
 
 // Delete removes the objects in the folder, and returns how many it has removed. It goes on after an

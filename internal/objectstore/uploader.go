@@ -23,11 +23,17 @@ const (
 	// firstTry limits the first request for an object. Each further one gets twice the time, so that
 	// a hanging connection is replaced soon, and a slow one succeeds in the end.
 	firstTry, longestTry = 15 * time.Second, 4 * time.Minute
+	// refusedAfter is how many requests for one object must fail before that counts as a refusal.
+	refusedAfter = 6
 )
 
 // Uploader limits the memory of all uploads of a process, and remembers how they went. Its methods
 // are safe for concurrent use.
 type Uploader struct {
+	// Refused, unless it is nil, is called when a store keeps refusing an object although ReadsAndDeletes is true. It
+	// must be set before the first upload.
+	Refused func()
+
 	slots    *shares.Pool // one for each buffer in use
 	creating atomic.Int64 // how many objects wait for the store
 	buffers  bufferPool
@@ -73,11 +79,14 @@ func (u *Uploader) create(ctx context.Context, store Store, name string, data []
 	u.creating.Add(1)
 	defer u.creating.Add(-1)
 	pauses := wait.Backoff{First: 50 * time.Millisecond, Longest: 2 * time.Second}
-	for limit := firstTry; ; {
+	limit := firstTry
+	for tries := 1; ; tries++ {
 		try, cancel := context.WithTimeout(ctx, limit)
 		err := store.Create(try, name, data)
 		if try.Err() != nil {
 			limit = min(2*limit, longestTry)
+		} else if err != nil && tries == refusedAfter {
+			u.checkRefusal(try, store, name, err)
 		}
 		cancel()
 		if err == nil || errors.Is(err, ErrExists) { // an earlier try has succeeded, and its answer was lost
@@ -90,5 +99,12 @@ func (u *Uploader) create(ctx context.Context, store Store, name string, data []
 		if err := pauses.Wait(ctx); err != nil {
 			return err
 		}
+	}
+}
+
+// checkRefusal calls Refused if the error of a write is not due to a store that is down.
+func (u *Uploader) checkRefusal(ctx context.Context, store Store, name string, err error) {
+	if u.Refused != nil && !errors.Is(err, ErrExists) && ReadsAndDeletes(ctx, store, name) {
+		u.Refused()
 	}
 }

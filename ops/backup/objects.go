@@ -3,10 +3,10 @@ package backup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
-	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/pki/seal"
@@ -33,9 +33,18 @@ func (c *Contents) CheckLayers(ctx context.Context, store objectstore.Store, rea
 		return found, err
 	}
 	images := c.State.Images()
+	unnamed := maps.Clone(lost)
 	check := func(what, owner, digest string) {
 		image := images.Blob(owner, digest)
-		if image != nil && slices.ContainsFunc(append(images.Layers(image), image), func(b *state.Blob) bool { return lost[b.ID] }) {
+		if image == nil {
+			return
+		}
+		broken := false
+		for _, b := range append(images.Layers(image), image) {
+			broken = broken || lost[b.ID]
+			delete(unnamed, b.ID)
+		}
+		if broken {
 			found.Broken = append(found.Broken, fmt.Sprintf("%s (owner %s)", what, owner))
 		}
 	}
@@ -59,14 +68,18 @@ func (c *Contents) CheckLayers(ctx context.Context, store objectstore.Store, rea
 			check("the image of batch "+string(b.ID()), b.Template.Owner, b.Template.Spec.Stored.Digest)
 		}
 	}
+	// A layer may have another user, such as the image with which a sandbox has started.
+	for _, id := range slices.Sorted(maps.Keys(unnamed)) {
+		found.Broken = append(found.Broken, fmt.Sprintf("the image that has the layer %s (owner %s)", id, images.BlobByID(id).Owner))
+	}
 	return found, nil
 }
 
-// CheckResults looks up the stored results and input files, and counts them.
-func (c *Contents) CheckResults(ctx context.Context, store objectstore.Store) (missing, all int, _ error) {
+// CheckResults counts the stored results and input files. With read it verifies their checksums. Otherwise it looks them up.
+func (c *Contents) CheckResults(ctx context.Context, store objectstore.Store, read bool) (objects.Streams, error) {
 	box, err := seal.NewBox(c.seal)
 	if err != nil {
-		return 0, 0, err
+		return objects.Streams{}, err
 	}
-	return objects.Verifier{Store: store, State: c.State}.MissingStreams(ctx, box)
+	return objects.Verifier{Store: store, State: c.State}.CheckStreams(ctx, box, read)
 }

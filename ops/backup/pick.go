@@ -38,11 +38,47 @@ func Pick(ctx context.Context, store objectstore.Store, private string, choice C
 	if err != nil {
 		return backupfile.Entry{}, nil, err
 	}
+	if choice.ID == "" {
+		if err := checkLatest(ctx, store, fitting[0], private); err != nil {
+			return backupfile.Entry{}, nil, fmt.Errorf("%w; to use the backup before it, add --backup %s", err, fitting[0].ID)
+		}
+	}
 	files, err := readEntry(ctx, store, fitting[0], private)
 	if err != nil && len(fitting) > 1 {
 		err = fmt.Errorf("%w; to use the backup before it, add --backup %s", err, fitting[1].ID)
 	}
 	return fitting[0], files, err
+}
+
+// checkLatest returns an error if a backup that was begun after the chosen one is damaged. A damaged entry is left out of
+// the list of backups, or sorted into the wrong place. An intact backup can be later too, if a clock was wrong.
+func checkLatest(ctx context.Context, store objectstore.Store, chosen backupfile.Entry, private string) error {
+	catalog := backupfile.Catalog{Store: store, Cluster: chosen.Cluster}
+	ids, err := catalog.IDs(ctx)
+	if err != nil {
+		return err
+	}
+	second := chosen.ID[:strings.LastIndex(chosen.ID, "-")+1] // an ID has its time, and then a random part
+	latest := chosen
+	for _, id := range ids {
+		if id < second {
+			continue
+		}
+		e, err := catalog.Get(ctx, id)
+		if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+			return fmt.Errorf("the description of %s cannot be used: %w", id, err)
+		}
+		if e.Time.After(latest.Time) {
+			latest = e
+		}
+	}
+	if latest.ID == chosen.ID {
+		return nil
+	}
+	if _, err := readEntry(ctx, store, latest, private); !errors.Is(err, backupfile.ErrKey) {
+		return err
+	}
+	return nil
 }
 
 // among returns the backups of one cluster that fit the choice and the key with that fingerprint. There is at least one.

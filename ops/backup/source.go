@@ -56,14 +56,31 @@ func (s Source) Read(ctx context.Context, private string) (found Found, err erro
 	return Found{Name: entry.ID, Files: files, Store: url}, s.explain(err)
 }
 
-// List returns the backups in a store, in the order of backupfile.Find.
-func (s Source) List(ctx context.Context) ([]backupfile.Entry, error) {
+// List returns the backups in a store, in the order of backupfile.Find. It looks up their objects, and returns those
+// that lack one separately.
+func (s Source) List(ctx context.Context) (whole, broken []backupfile.Entry, _ error) {
 	store, _, cluster, err := s.open(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	all, err := backupfile.Find(ctx, store)
-	return slices.DeleteFunc(all, func(e backupfile.Entry) bool { return cluster != "" && e.Cluster != cluster }), s.explain(err)
+	if err != nil {
+		return nil, nil, s.explain(err)
+	}
+	for _, e := range all {
+		if cluster != "" && e.Cluster != cluster {
+			continue
+		}
+		switch err := e.Folder(store).FindByList(ctx, backupfile.Stream, e.Bytes); {
+		case err == nil:
+			whole = append(whole, e)
+		case errors.Is(err, objectstore.ErrNotFound):
+			broken = append(broken, e)
+		default:
+			return nil, nil, s.explain(fmt.Errorf("look up %s: %w", e.ID, err))
+		}
+	}
+	return whole, broken, nil
 }
 
 // Listed reports whether a store still has the backup with that ID, and whether it is the newest one of its cluster.

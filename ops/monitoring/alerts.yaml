@@ -98,6 +98,15 @@ groups:
         annotations:
           summary: A control node cannot use the object store. Stored results cannot be read, and new ones stay on their agents.
           runbook: ops/runbooks/README.md#the-object-store-fails
+      - alert: ECSObjectStoreNearlyFull
+        expr: >-
+          min by (cluster) (ecs_object_store_free_bytes / ecs_object_store_size_bytes) < 0.1
+          or min by (cluster) (ecs_object_store_free_inodes / ecs_object_store_size_inodes) < 0.1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the bytes or inodes of the object store are free. Pauses and backups fail when it is full.'
+          runbook: ops/runbooks/README.md#the-object-store-is-full
       - alert: ECSResultsNotStored
         expr: min by (cluster) (ecs_results_not_stored) > 0
         for: 15m
@@ -133,6 +142,14 @@ groups:
         annotations:
           summary: The cluster cannot write its backups into the object store.
           runbook: ops/runbooks/backup.md#a-backup-is-overdue
+      - alert: ECSBackupLost
+        # It stays on after the cluster has replaced the backup, until an admin has removed the lost one.
+        expr: max by (cluster) (ecs_backups_missing + ecs_batches_without_records) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Backups, or records that they need, are missing or damaged in the object store.
+          runbook: ops/runbooks/backup.md#a-backup-is-missing-or-damaged
       - alert: ECSMixedVersions
         expr: count by (cluster) (count by (cluster, version) (ecs_members)) > 1
         for: 1d

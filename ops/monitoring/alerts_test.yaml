@@ -335,6 +335,46 @@ tests:
       - expr: count(ALERTS{alertname='ECSBackupOverdue',alertstate='firing'}) or vector(0)
         eval_time: 40m
         exp_samples: [{value: 0}]
+  - name: ECSBackupLost fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_backups_missing{instance='a'}", values: "1x20"}
+      - {series: "ecs_batches_without_records{instance='a'}", values: "0x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSBackupLost',alertstate='firing'}) or vector(0)
+        eval_time: 10m
+        exp_samples: [{value: 1}]
+  - name: ECSBackupLost healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_backups_missing{instance='a'}", values: "0x20"}
+      - {series: "ecs_batches_without_records{instance='a'}", values: "0x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSBackupLost',alertstate='firing'}) or vector(0)
+        eval_time: 10m
+        exp_samples: [{value: 0}]
+  - name: ECSObjectStoreNearlyFull fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_object_store_free_bytes{instance='a'}", values: "50x20"}
+      - {series: "ecs_object_store_size_bytes{instance='a'}", values: "100x20"}
+      - {series: "ecs_object_store_free_inodes{instance='a'}", values: "9x20"}
+      - {series: "ecs_object_store_size_inodes{instance='a'}", values: "100x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSObjectStoreNearlyFull',alertstate='firing'}) or vector(0)
+        eval_time: 10m
+        exp_samples: [{value: 1}]
+  - name: ECSObjectStoreNearlyFull healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_object_store_free_bytes{instance='a'}", values: "50x20"}
+      - {series: "ecs_object_store_size_bytes{instance='a'}", values: "100x20"}
+      - {series: "ecs_object_store_free_inodes{instance='a'}", values: "11x20"}
+      - {series: "ecs_object_store_size_inodes{instance='a'}", values: "100x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSObjectStoreNearlyFull',alertstate='firing'}) or vector(0)
+        eval_time: 10m
+        exp_samples: [{value: 0}]
   - name: ECSMixedVersions fires
     interval: 1m
     input_series:

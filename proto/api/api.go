@@ -50,6 +50,9 @@ const (
 	HeaderWarning = "X-ECS-Warning"
 	// HeaderWarningEvents, with the value "true", asks for ExecEvent.Warning. Earlier clients fail on such an event.
 	HeaderWarningEvents = "X-ECS-Warning-Events"
+
+	// HeaderNotice tells people what the space of a deleted task, batch, image or paused sandbox waits for.
+	HeaderNotice = "X-ECS-Notice"
 )
 
 // UserAgent is the User-Agent header of Client.

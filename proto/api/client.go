@@ -45,7 +45,8 @@ type Client struct {
 	showImage   func(task string, p *ImageProgress)
 	last        atomic.Uint32 // the endpoint that answered last
 	warnings    warnings
-	feeds       sync.Map // from feedKey to *feed
+	feeds       sync.Map          // from feedKey to *feed
+	notice      func(text string) // may be nil
 }
 
 // Option changes a Client.
@@ -67,6 +68,9 @@ func WithRoots(roots *x509.CertPool) Option {
 // WithPatience sets how long a call is repeated while no endpoint can serve it. The
 // default of 20s is much longer than the election of a leader takes.
 func WithPatience(d time.Duration) Option { return func(c *Client) { c.timeout = d } }
+
+// WithNotice has show called for each response with HeaderNotice, before the call returns.
+func WithNotice(show func(text string)) Option { return func(c *Client) { c.notice = show } }
 
 // New returns a client of the control nodes at endpoints, such as
 // "http://127.0.0.1:8448". It opens no connection.
@@ -238,6 +242,9 @@ func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error
 	})
 	if err != nil {
 		return nil, err
+	}
+	if text := resp.Header.Get(HeaderNotice); text != "" && c.notice != nil {
+		c.notice(text)
 	}
 	return resp, nil
 }

@@ -166,6 +166,7 @@ paths:
       description: |
         Deletes the task with its output and files, which frees their part of the quota `max_stored`. The cluster also
         forgets the task's idempotency key, so repeating the submission afterwards runs the task again.
+        If a backup keeps the space in the object store, the header `X-ECS-Notice` says for how long.
       responses:
         '200':
           description: The task is deleted
@@ -192,7 +193,8 @@ paths:
       description: |
         The task's program gets its stop signal, and is killed if it still runs after `timeouts.grace`. A second call
         with another `grace` can only shorten the time that the program has left. Cancelling a finished task changes
-        nothing and returns 200 with the task.
+        nothing and returns 200 with the task. A paused sandbox ends at once.
+        If a backup keeps the space in the object store, the header `X-ECS-Notice` says for how long.
       parameters:
         - {name: grace, in: query, description: 'How long the program may run after its stop signal, at most 1h. This value replaces the task''s `timeouts.grace`. 0s kills the program at once. Whatever the value, the program is killed at the latest when the task''s `timeouts.run` and `timeouts.grace` are over.', schema: {$ref: '#/components/schemas/Duration'}}
         - $ref: '#/components/parameters/wait'
@@ -1383,7 +1385,7 @@ paths:
       tags: [batches]
       operationId: removeBatch
       summary: Delete a finished batch
-      description: Deletes the batch with all its results and files, which frees their part of the quota `max_stored`. Batches that were submitted as retries of this batch are not deleted.
+      description: Deletes the batch with all its results and files, which frees their part of the quota `max_stored`. Batches that were submitted as retries of this batch are not deleted. If a backup keeps the space in the object store, the header `X-ECS-Notice` says for how long.
       responses:
         '204': {description: The batch is deleted}
         '400': {$ref: '#/components/responses/BadAction'}
@@ -2019,7 +2021,7 @@ paths:
       summary: Remove a stored image
       description: |
         Removes the image's name. The image's layers are deleted when no other image, and no unfinished task or batch,
-        needs them.
+        needs them. If a backup keeps the space in the object store, the header `X-ECS-Notice` says for how long.
       parameters:
         - {name: name, in: query, required: true, description: 'The name of the image. The prefix `ecs.internal/` and the tag `latest` are added if they are missing.', schema: {type: string}}
         - {name: owner, in: query, description: 'The owner, which is an API key without a team, or `team:NAME`. You need the role `admin` to name an owner other than yourself.', schema: {type: string}}
@@ -2427,6 +2429,49 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/cluster/backups:
+    get:
+      tags: [cluster]
+      operationId: checkBackups
+      summary: Check the backups
+      description: Looks up the backups in the object store, and verifies the checksum of the newest one if that has at most 8 MiB. A missing or damaged newest backup is replaced. Each control node reads 4 MiB a second on average for such requests, and beyond that only looks the backups up.
+      parameters:
+        - {name: verify, in: query, description: 'Verify a newest backup of any size, and look up the stored records of batches', schema: {type: boolean}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The backups
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Backups'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [cluster]
+      operationId: removeBackups
+      summary: Delete backups
+      description: Deletes the backups that match one of `ids`, `before` and `missing`, and the deleted layers that only these backups need. This works on a full object store.
+      parameters:
+        - {name: ids, in: query, description: 'IDs of backups, separated by commas', schema: {type: string}}
+        - {name: before, in: query, description: 'Selects all backups before this time, including those that were saved to files', schema: {type: string, format: date-time}}
+        - {name: missing, in: query, description: Selects the backups that are missing or damaged, schema: {type: boolean}}
+        - {name: dry_run, in: query, description: Only describe what would be deleted, schema: {type: boolean}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: 'What was deleted, or would be'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RemovedBackups'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The cluster has no backup with one of the IDs (`not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The object store fails (`store_fails`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
     post:
       tags: [cluster]
       operationId: backUp
@@ -4295,6 +4340,8 @@ components:
         max_result: {$ref: '#/components/schemas/Size', description: 'How much a task of the caller may keep of its stdout, of its stderr and of its output files'}
         url: {type: string, description: The URL of the object store. Only operators get this field.}
         problem: {type: string, description: 'Why the responding node could not write, read and delete its last test object. Only operators get this field.'}
+        refuses_writes: {type: boolean, description: 'Despite `problem`, the store reads and deletes objects, so it is probably full. Only operators get this field.'}
+        nearly_full: {type: string, description: 'How little space a store in a directory has left, if that is less than a tenth. Only operators get this field.'}
         waiting: {type: integer, description: 'How many results are only on an agent, and wait to be copied to the object store. Only operators get this field.'}
         awaits_sweep: {type: boolean, description: 'The cluster was restored or recovered, and keeps the objects that it does not know until an admin calls `POST /v2/cluster/sweep`. Only operators get this field.'}
 
@@ -4307,6 +4354,34 @@ components:
         time: {type: string, format: date-time, description: When the cluster's state was saved}
         bytes: {type: integer, description: 'The size of the backup in bytes, without the layers and results that the backup refers to'}
         key: {type: string, description: The fingerprint of the key for which the backup is encrypted}
+
+    Backups:
+      type: object
+      additionalProperties: false
+      required: [interval, stored, held_bytes]
+      properties:
+        'off': {type: string, description: Why the cluster makes no backups. The field is absent if the cluster makes backups.}
+        interval: {type: string, description: 'The time between two backups, such as `1h`'}
+        problem: {type: string, description: Why a backup is overdue. The field is absent if no backup is overdue.}
+        stored: {type: array, items: {$ref: '#/components/schemas/Backup'}, description: 'The backups that are kept, the newest first'}
+        missing: {type: integer, description: How many further backups are missing or damaged in the object store}
+        unchecked: {type: string, description: 'Why the backups could not be compared with the object store. `stored` then has those that were there last.'}
+        verified: {type: boolean, description: Whether this request has read the newest backup and found it unchanged}
+        batches_without_records: {type: array, items: {type: string}, description: 'The IDs of batches whose records, to which the backups refer, are missing in the object store'}
+        last_file: {type: string, format: date-time, description: When a caller last saved a snapshot of the cluster's state to a file}
+        held_bytes: {type: integer, description: The size in bytes of the deleted image layers that stay in the object store because backups need them}
+
+    RemovedBackups:
+      type: object
+      additionalProperties: false
+      required: [removed, missing, files, left, freed_bytes, held_bytes]
+      properties:
+        removed: {type: array, items: {$ref: '#/components/schemas/Backup'}, description: 'The intact backups that are deleted, the newest first'}
+        missing: {type: integer, description: How many missing or damaged backups are removed too}
+        files: {type: integer, description: How many backups to files no longer keep their layers in the object store}
+        left: {type: integer, description: How many backups remain in the object store}
+        freed_bytes: {type: integer, description: 'The size of the deleted backups, and of the deleted layers that only the removed backups have needed'}
+        held_bytes: {type: integer, description: The size of the deleted layers that still stay for other backups}
 
     Sweep:
       type: object
@@ -4848,19 +4923,7 @@ components:
             agents: {type: integer, description: 'How many more agents the cluster needs to empty its queue, if each new agent is as large as most of the present agents'}
             scaler_error: {type: string, description: 'Why a cluster on Compute Engine cannot add or remove machines now. The field is absent if there is no such problem.'}
         gossip_key: {$ref: '#/components/schemas/GossipKey', description: 'Which key encrypts gossip, and the progress of its last rotation'}
-        backups:
-          type: object
-          description: The backups that the cluster writes into its object store
-          additionalProperties: false
-          required: [interval, stored, held_bytes]
-          properties:
-            'off': {type: string, description: Why the cluster makes no backups. The field is absent if the cluster makes backups.}
-            interval: {type: string, description: 'The time between two backups, such as `1h`'}
-            problem: {type: string, description: Why a backup is overdue. The field is absent if no backup is overdue.}
-            stored: {type: array, items: {$ref: '#/components/schemas/Backup'}, description: 'The backups that are kept, the newest first'}
-            missing: {type: integer, description: How many backups have vanished from the object store}
-            last_file: {type: string, format: date-time, description: When a caller last saved a snapshot of the cluster's state to a file}
-            held_bytes: {type: integer, description: The size in bytes of the deleted image layers that stay in the object store because backups need them}
+        backups: {$ref: '#/components/schemas/Backups', description: 'The backups that the cluster writes into its object store, as the leader has last found them there'}
         comparison:
           type: object
           description: >-

@@ -16,6 +16,10 @@ type ObjectStore struct {
 	// write, read and delete its last test object. It is empty if that worked.
 	URL     string `json:"url,omitempty"`
 	Problem string `json:"problem,omitempty"`
+	// RefusesWrites means that, despite Problem, the store reads and deletes objects. It is probably full.
+	RefusesWrites bool `json:"refuses_writes,omitempty"`
+	// NearlyFull says how little space a store in a directory has left. It is empty while a tenth is free.
+	NearlyFull string `json:"nearly_full,omitempty"`
 	// Waiting is how many results are only on an agent, and wait to be copied to the store.
 	Waiting int `json:"waiting,omitempty"`
 	// AwaitsSweep means that the cluster was restored or recovered, and keeps the objects that it does

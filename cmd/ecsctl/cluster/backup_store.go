@@ -11,6 +11,7 @@ import (
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/internal/backupfile"
 	"ecs/ops/backup"
+	"ecs/ops/check/doctor"
 	"ecs/proto/api"
 )
 
@@ -60,19 +61,13 @@ func backupNow(e *cli.Env) *cobra.Command {
 
 func backupList(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "ls [STORE-URL]", Short: "List the cluster's backups, or all backups in an object store",
-		Long:    "List the backups in the cluster's object store, the newest first. With the URL of a store, the command\nreads that store itself, and needs neither a cluster nor the key for backups.",
+		Long: "List the backups that are in the cluster's object store now, the newest first. With the URL of a store,\n" +
+			"the command looks them up itself, and needs neither a cluster nor the key for backups.",
 		Example: "  ecsctl cluster backup ls\n  ecsctl cluster backup ls s3://my-bucket"}
 	var source sourceFlags
 	source.defineCredentials(c)
 	cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) ([]api.Backup, error) {
-		cluster, err := client.Cluster(ctx)
-		if err != nil || cluster.Backups == nil {
-			return []api.Backup{}, err
-		}
-		if off := cluster.Backups.Off; off != "" {
-			e.Progress(off)
-		}
-		return cluster.Backups.Stored, nil
+		return listBackups(ctx, e, client)
 	}, func(all []api.Backup) error {
 		t := cli.NewTable("ID", "AGE", "SIZE", "KEY")
 		for _, b := range all {
@@ -95,10 +90,33 @@ func backupList(e *cli.Env) *cobra.Command {
 	return c
 }
 
+// listBackups returns the backups that a cluster finds in its store.
+func listBackups(ctx context.Context, e *cli.Env, client *api.Client) ([]api.Backup, error) {
+	cluster, err := client.Cluster(ctx)
+	if err != nil || cluster.Backups == nil {
+		return []api.Backup{}, err
+	}
+	backups := doctor.CheckBackups(ctx, client, cluster, false)
+	if backups.Unchecked != "" {
+		const message = "the cluster could not look up its backups: %s; add the store's URL to look from this machine"
+		return nil, fmt.Errorf(message, backups.Unchecked)
+	}
+	if backups.Off != "" {
+		e.Say("%s", cli.Printable(backups.Off))
+	}
+	if backups.Missing > 0 {
+		e.Say("warning: backups that are missing or damaged in the object store, and not listed: %d", backups.Missing)
+	}
+	return backups.Stored, nil
+}
+
 func listStore(ctx context.Context, e *cli.Env, source backup.Source, asJSON bool) error {
-	all, err := source.List(ctx)
+	all, broken, err := source.List(ctx)
 	if err != nil {
 		return err
+	}
+	for _, b := range broken {
+		e.Say("warning: %s is missing or damaged in the object store, and not listed", b.ID)
 	}
 	if asJSON {
 		return cli.PrintJSON(e.Stdout, append([]backupfile.Entry{}, all...))

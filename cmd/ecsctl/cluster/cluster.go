@@ -21,7 +21,11 @@ import (
 func Command(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "status", Short: "Show the leader, the control nodes and the health of the cluster", Args: cli.NoArgs, Example: "  ecsctl cluster status"}
 	cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.Cluster, error) {
-		return client.Cluster(ctx)
+		info, err := client.Cluster(ctx)
+		if err == nil {
+			info.Backups = doctor.CheckBackups(ctx, client, info, false)
+		}
+		return info, err
 	}, func(info *api.Cluster) error { return showCluster(e.Stdout, info) })
 	return cli.Group("cluster", "Create a cluster, show its state, change its settings, and save, recover or upgrade it", c,
 		clusterSettings(e), clusterSet(e), clusterUnset(e),

@@ -197,6 +197,7 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 	} else if err != nil {
 		return err
 	}
+	route.NoteHeldResults(w, h.State.Snapshot(), b.ID())
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

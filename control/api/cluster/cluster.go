@@ -55,6 +55,8 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "GET", Path: "/v2/cluster", Role: access.Operate, Handle: h.get},
 		{Method: "POST", Path: "/v2/cluster/snapshot", Role: access.Backup, Handle: h.snapshot},
 		{Method: "POST", Path: "/v2/cluster/backups", Role: access.Backup, Handle: h.backUp},
+		{Method: "GET", Path: "/v2/cluster/backups", Role: access.Operate, Handle: h.checkBackups, Query: "verify"},
+		{Method: "DELETE", Path: "/v2/cluster/backups", Role: access.Admin, Handle: h.removeBackups, Query: "ids before missing dry_run"},
 		{Method: "POST", Path: "/v2/cluster/gossip-key", Role: access.Admin, Handle: h.rotateGossipKey},
 		{Method: "GET", Path: "/v2/cluster/upgrade", Role: access.Operate, Handle: h.upgrade},
 		{Method: "POST", Path: "/v2/cluster/upgrade", Role: access.Admin, Handle: h.finalizeUpgrade},

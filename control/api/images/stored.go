@@ -152,10 +152,16 @@ func (h *Stored) remove(w http.ResponseWriter, r *route.Request) error {
 	if err := h.State.Sync(r.Context()); err != nil {
 		return err
 	}
-	if h.State.Snapshot().Images().Name(owner, name) == nil {
+	before := h.State.Snapshot()
+	image := before.Images().Name(owner, name)
+	if image == nil {
 		return route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has no image %s: `ecsctl images ls` lists its images", route.OwnerText(r, owner), name))
 	}
-	return route.NoContent(w, h.Change(r.Context(), state.RemoveImage{Owner: owner, Name: name}, "remove the image "+name))
+	if err := h.Change(r.Context(), state.RemoveImage{Owner: owner, Name: name}, "remove the image "+name); err != nil {
+		return err
+	}
+	route.NoteHeldLayers(w, before, h.State.Snapshot(), owner, image.Digest)
+	return route.NoContent(w, nil)
 }
 
 // prune serves DELETE /v2/images/layers.

@@ -42,7 +42,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 		v.URL, v.Waiting, v.AwaitsSweep = h.Store.URL(), h.Copier.Waiting(), h.Store.AwaitsSweep()
 		if err := h.Monitor.Problem(); err != nil {
 			v.Problem = err.Error()
+			v.RefusesWrites = objects.OnlyRefusesWrites(err)
 		}
+		v.NearlyFull = h.Monitor.NearlyFull()
 	}
 	return route.WriteJSON(w, http.StatusOK, v)
 }
@@ -75,7 +77,7 @@ func (h *Resource) serveSweep(w http.ResponseWriter, r *route.Request, do func(c
 	r.RemoveDeadline()
 	var folders int
 	err := h.Monitor.Check(r.Context()) // a store that is not mounted would look empty
-	if err == nil {
+	if err == nil || objects.OnlyRefusesWrites(err) {
 		folders, err = do(r.Context())
 	}
 	r.Details = []slog.Attr{slog.String("store", h.Store.URL()), slog.Int("folders", folders)}

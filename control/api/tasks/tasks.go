@@ -138,9 +138,13 @@ func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	before, saved := h.State.Snapshot(), t.Saved
 	if t.State != task.Finished {
 		if t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace); err != nil {
 			return err
+		}
+		if saved != nil && t.State == task.Finished { // a paused sandbox ends at once
+			route.NoteHeldLayers(w, before, h.State.Snapshot(), t.Owner, saved.Digest)
 		}
 	}
 	return h.write(w, r, t, opts, nil)
@@ -212,6 +216,7 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 		h.Log.WarnContext(r.Context(), "an agent keeps the output of a deleted task until its retention ends", "task", t.ID, "err", err)
 		removed.LeftOnAgent = true
 	}
+	route.NoteHeldResults(w, h.State.Snapshot(), t.ID)
 	return route.WriteJSON(w, http.StatusOK, removed)
 }
 

@@ -89,9 +89,8 @@ func (r *Reporter) Info() api.Cluster {
 	for _, problem := range r.cfg.Settings().Problems {
 		info.Health.Warnings = append(info.Health.Warnings, problem+" (runbook: Control nodes differ in a setting)")
 	}
-	if info.Backups = r.cfg.Backups(); info.Backups.Problem != "" {
-		info.Health.Warnings = append(info.Health.Warnings, "a backup is overdue: "+info.Backups.Problem+" (runbook: A backup is overdue)")
-	}
+	info.Backups = r.cfg.Backups()
+	info.Health.Warnings = append(info.Health.Warnings, backupWarnings(info.Backups)...)
 	if r.cfg.Raft.Provisional() && r.cfg.Peers.Snapshot().CopyOf() == "" {
 		info.Health.Warnings = append(info.Health.Warnings, "no node has joined this cluster since it was restored or recovered, so it calls no webhook, makes no backup and deletes no object; "+
 			"if its agents do not come within a minute, name one in the setting join (runbook: Back up and restore)")

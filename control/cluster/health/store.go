@@ -23,6 +23,9 @@ func (r *Reporter) checkObjectStore() (checks []api.Check, warnings []string) {
 		warnings = []string{fmt.Sprintf("control node %s cannot use the object store, and %s (runbook: The object store fails)", r.cfg.Name, c.Detail)}
 		c.OK, c.Detail = false, err.Error()
 	}
+	if left := r.cfg.Monitor.NearlyFull(); left != "" {
+		warnings = append(warnings, "the object store is nearly full: "+left+" (runbook: The object store is full)")
+	}
 	return []api.Check{c}, warnings
 }
 
@@ -31,6 +34,30 @@ func (r *Reporter) measureObjectStore(set func(name string, value float64, label
 		set("ecs_object_store_up", number(r.cfg.Monitor.Problem() == nil))
 		set("ecs_results_not_stored", float64(r.cfg.Copier.Waiting()))
 	}
+	space := r.cfg.Monitor.Space()
+	if space.Bytes > 0 {
+		set("ecs_object_store_size_bytes", float64(space.Bytes))
+		set("ecs_object_store_free_bytes", float64(space.FreeBytes))
+	}
+	if space.Inodes > 0 {
+		set("ecs_object_store_size_inodes", float64(space.Inodes))
+		set("ecs_object_store_free_inodes", float64(space.FreeInodes))
+	}
+}
+
+// backupWarnings returns what an operator must know about the backups.
+func backupWarnings(b *api.Backups) (warnings []string) {
+	if b.Problem != "" {
+		warnings = append(warnings, "a backup is overdue: "+b.Problem+" (runbook: A backup is overdue)")
+	}
+	const runbook = " (runbook: A backup is missing or damaged)"
+	if b.Missing > 0 {
+		warnings = append(warnings, fmt.Sprint("backups that are missing or damaged in the object store: ", b.Missing, runbook))
+	}
+	for _, id := range b.BatchesWithoutRecords {
+		warnings = append(warnings, "the object store lacks records of batch "+id+", which the backups need"+runbook)
+	}
+	return warnings
 }
 
 func (r *Reporter) measureBackups(set func(name string, value float64, labels ...string)) {
@@ -41,4 +68,6 @@ func (r *Reporter) measureBackups(set func(name string, value float64, labels ..
 	}
 	set("ecs_backup_timestamp_seconds", float64(last))
 	set("ecs_backup_overdue", number(backups.Problem != ""))
+	set("ecs_backups_missing", float64(backups.Missing))
+	set("ecs_batches_without_records", float64(len(backups.BatchesWithoutRecords)))
 }

@@ -1,6 +1,7 @@
 // Package backups saves the cluster into its own object store, and sends its state to callers who save it to a file.
-// A Service makes the backups, and on the leader a Pruner removes the old ones. Each backup has a record in the
-// replicated state, which keeps the objects that it needs from being deleted; see state.Backup.
+// A Service makes the backups. On the leader, a Pruner compares them with the store and removes the old ones. Each backup
+// has a record in the replicated state, which keeps the objects that it needs from being deleted; see state.Backup.
+// Whichever node finds a backup missing or damaged notes that in the record, and the leader then makes a new backup.
 //
 // The Service commits the record first, then takes the state, and writes it at a limited rate. The entry in the store's
 // list of backups comes last, so a restore never finds half a backup. The log decides which objects are held, so a
@@ -11,12 +12,15 @@ package backups
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"strings"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"ecs/control/state"
 	"ecs/control/store/objects"
@@ -46,11 +50,12 @@ type State interface {
 	Change(ctx context.Context, cmd state.Command, what string) error
 }
 
-// Config configures a Service and a Pruner.
+// Config configures a Service.
 type Config struct {
 	Cluster, Node string // their names, for people
 	State         State
 	Store         *objects.Store
+	Monitor       *objects.Monitor
 	Policy        func() Policy
 	Term          func() uint64 // of Raft
 	// Keys returns what a restore needs beside the state. It is nil on a node without the key of the cluster's authority.
@@ -68,10 +73,19 @@ func (c *Config) catalog() (_ backupfile.Catalog, ok bool) {
 type Service struct {
 	cfg  Config
 	turn chan struct{} // one slot, which is taken while this node writes a backup into the store
+
+	checker      *checker
+	checks       *rate.Limiter // for the calls of Check
+	callersReads budget
 }
 
 // New returns a Service.
-func New(cfg Config) *Service { return &Service{cfg: cfg, turn: make(chan struct{}, 1)} }
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg, turn: make(chan struct{}, 1), checks: rate.NewLimiter(checksPerSecond, checksAtOnce)}
+	s.checker = &checker{cfg: &s.cfg}
+	s.callersReads.bytesPerSecond = callersReadRate
+	return s
+}
 
 // newID returns the ID of a backup. The random part keeps a stolen agent from taking the names of its objects first.
 func newID() string {
@@ -150,7 +164,8 @@ func (s *Service) Take(ctx context.Context) (api.Backup, error) {
 		return api.Backup{}, err
 	}
 	id := newID()
-	e, err := s.store(ctx, id, s.cfg.Policy().Key)
+	sum := sha256.New()
+	e, err := s.store(ctx, id, s.cfg.Policy().Key, sum)
 	if err != nil {
 		failed := state.ForgetBackups{}
 		if !errors.Is(ctx.Err(), context.Canceled) {
@@ -163,16 +178,22 @@ func (s *Service) Take(ctx context.Context) (api.Backup, error) {
 		return api.Backup{}, err
 	}
 	s.cfg.Log.InfoContext(ctx, "backup stored", "backup", id, "bytes", e.Bytes, "index", e.Index)
+	checksum, err := e.Checksum(sum)
+	if err != nil {
+		return api.Backup{}, err
+	}
 	// If this fails, the Pruner finds the backup in the catalog and completes its record.
-	return api.Backup{ID: id, Time: e.Time, Bytes: e.Bytes, Key: e.Key}, complete(ctx, s.cfg.State, e)
+	return api.Backup{ID: id, Time: e.Time, Bytes: e.Bytes, Key: e.Key}, complete(ctx, s.cfg.State, e, checksum)
 }
 
-func complete(ctx context.Context, s State, e backupfile.Entry) error {
-	return s.Change(ctx, state.AdvanceBackup{ID: e.ID, Index: e.Index, Complete: true, Bytes: e.Bytes}, "record a backup")
+func complete(ctx context.Context, s State, e backupfile.Entry, checksum string) error {
+	record := state.AdvanceBackup{ID: e.ID, Index: e.Index, Complete: true, Bytes: e.Bytes, Checksum: checksum}
+	return s.Change(ctx, record, "record a backup")
 }
 
-// store writes a backup and lists it in the catalog. The entry has a size once the upload is complete, also after an error.
-func (s *Service) store(ctx context.Context, id, key string) (backupfile.Entry, error) {
+// store writes a backup and lists it in the catalog. It also writes the backup's stream to sum. After an error, the
+// entry has a size only if the backup may be listed.
+func (s *Service) store(ctx context.Context, id, key string, sum io.Writer) (backupfile.Entry, error) {
 	catalog, ok := s.cfg.catalog()
 	e := backupfile.Entry{ID: id, Cluster: catalog.Cluster, Name: s.cfg.Cluster, Time: time.Now().UTC(), Key: backupfile.Fingerprint(key)}
 	if s.cfg.Keys == nil {
@@ -185,12 +206,18 @@ func (s *Service) store(ctx context.Context, id, key string) (backupfile.Entry, 
 		return e, err
 	}
 	e.Recovery, e.Index = sn.Recovery(), sn.Index()
-	e.Bytes, err = s.upload(ctx, e, key, sn)
+	e.Bytes, err = s.upload(ctx, e, key, sn, sum)
 	if err == nil && (!ok || url != s.cfg.Store.URL()) {
 		err = errors.New("the setting object_store has changed meanwhile")
 	}
 	if err == nil {
 		err = catalog.Add(ctx, e)
+		// A full store may accept the stream and refuse the entry. Such a backup must not keep its space for an hour.
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			if removal := catalog.Remove(ctx, id); removal == nil {
+				e.Bytes = 0
+			}
+		}
 	}
 	if err != nil {
 		return e, &task.Error{Code: task.CodeStoreFails, Message: fmt.Sprintf("control node %s could not write the backup: %v", s.cfg.Node, err)}

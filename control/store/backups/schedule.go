@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"ecs/control/state"
 	"ecs/internal/backupfile"
 	"ecs/internal/wait"
@@ -20,38 +22,83 @@ const (
 	usuallyWithin = 3 * time.Minute
 	// stepInAfter is how long the other nodes leave a backup that is due to the leader, at least.
 	stepInAfter = 5 * time.Minute
+	// A node makes replacementsAtOnce backups ahead of their time, and then one every replaceEvery. So a store that
+	// damages every backup is not flooded with new ones.
+	replacementsAtOnce = 20
+	replaceEvery       = 5 * time.Minute
 )
 
 // Run makes the backups that are due, until ctx ends. Usually the leader makes them. The other nodes step in if it does
 // not, because it may be unable to reach the store, or lack the key of the cluster's authority.
 func (s *Service) Run(ctx context.Context) error {
 	pauses := wait.Backoff{First: firstRetry, Longest: longestRetry}
+	replacements := rate.NewLimiter(rate.Every(replaceEvery), replacementsAtOnce)
 	patience := stepInAfter + rand.N(stepInAfter) // so that the followers do not all step in at once
 	// A follower measures from when it first saw the last backup, because its clock may differ from the leader's.
-	seen, stepIn := "", time.Now().Add(patience)
+	var seen state.Backup
+	stepIn := time.Now().Add(patience)
 	for wait.Sleep(ctx, lookEvery) == nil {
 		all, policy := s.cfg.State.Snapshot().Backups(), s.cfg.Policy()
-		if newest, _ := all.Newest(state.BackupInStore); newest.ID != seen {
-			seen, stepIn = newest.ID, time.Now().Add(policy.Interval+patience)
+		last, _ := lastComplete(all)
+		if last.ID != seen.ID {
+			stepIn = time.Now().Add(policy.Interval + patience)
 			pauses.Reset()
 		}
-		switch {
-		case s.obstacle() != nil:
+		if last.Missing && last != seen {
 			stepIn = time.Now().Add(patience)
-		case !due(all, policy, time.Now()) || inProgress(all, time.Now()):
-		case s.cfg.State.Leads() || s.cfg.Keys != nil && time.Now().After(stepIn):
-			if _, err := s.Take(ctx); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Warn("the backup has failed, and is tried again", "err", err)
-				_ = pauses.Wait(ctx) // the loop checks ctx
-			}
+		}
+		seen = last
+		if s.obstacle() != nil {
+			stepIn = time.Now().Add(patience)
+			continue
+		}
+		isTurn := s.cfg.State.Leads() || s.cfg.Keys != nil && time.Now().After(stepIn)
+		if !isTurn || inProgress(all, time.Now()) {
+			continue
+		}
+		if !due(all, policy, time.Now()) && !(s.needsReplacement(last) && replacements.Allow()) {
+			continue
+		}
+		if _, err := s.Take(ctx); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Warn("the backup has failed, and is tried again", "err", err)
+			s.awaitRetry(ctx, pauses.Next())
 		}
 	}
 	return ctx.Err()
 }
 
-// due reports whether the cluster needs a new backup. One from the future does not count, because a clock was wrong.
+// needsReplacement reports whether the last backup is lost, or lacks results and the store accepts writes again.
+func (s *Service) needsReplacement(last state.Backup) bool {
+	return last.Missing || last.ResultsReleased && s.cfg.Monitor.Problem() == nil
+}
+
+// awaitRetry pauses after a failed backup. The pause ends early when a failing store recovers, or when ctx ends.
+func (s *Service) awaitRetry(ctx context.Context, pause time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, pause)
+	defer cancel()
+	for hasFailed := false; ctx.Err() == nil; {
+		fails := s.cfg.Monitor.Problem() != nil
+		if hasFailed && !fails {
+			return
+		}
+		hasFailed = fails
+		_ = wait.Sleep(ctx, time.Second) // the loop checks ctx
+	}
+}
+
+// lastComplete returns the last backup that was completed in the store, even if it is missing by now.
+func lastComplete(all state.Backups) (_ state.Backup, found bool) {
+	for _, b := range slices.Backward(all.All) {
+		if b.Kind == state.BackupInStore && b.Complete {
+			return b, true
+		}
+	}
+	return state.Backup{}, false
+}
+
+// due reports whether it is time for a new backup. One from the future does not count, because a clock was wrong.
 func due(all state.Backups, p Policy, now time.Time) bool {
-	last, ok := all.Newest(state.BackupInStore)
+	last, ok := lastComplete(all)
 	return !ok || last.Key != backupfile.Fingerprint(p.Key) || now.Sub(last.At).Abs() >= p.Interval
 }
 

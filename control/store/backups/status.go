@@ -6,32 +6,45 @@ import (
 	"time"
 
 	"ecs/control/state"
+	"ecs/control/store/objects"
 	"ecs/proto/api"
 )
 
 // lateAfter is how long a backup may be due before the operator is told. It leaves time for other nodes to step in.
 const lateAfter = 3 * stepInAfter
 
-// Status describes the cluster's backups.
+// Status describes the cluster's backups as their last check has found them. It does not use the store.
 func (s *Service) Status() *api.Backups {
 	sn, policy := s.cfg.State.Snapshot(), s.cfg.Policy()
 	all := sn.Backups()
 	v := &api.Backups{Interval: api.Duration(policy.Interval), HeldBytes: all.HeldBytes, Missing: sn.MissingBackups(), Stored: []api.Backup{}}
 	for _, b := range slices.Backward(all.All) {
-		if b.Kind == state.BackupInStore && b.Usable() {
-			v.Stored = append(v.Stored, api.Backup{ID: b.ID, Time: b.At.UTC(), Bytes: b.Bytes, Key: b.Key})
+		if isStored(b) {
+			v.Stored = append(v.Stored, render(b))
 		}
 	}
 	if b, ok := all.Newest(state.BackupInFile); ok {
 		v.LastFile = b.At.UTC()
 	}
+	if err := s.cfg.Monitor.Problem(); err != nil && !objects.OnlyRefusesWrites(err) {
+		v.Unchecked = "control node " + s.cfg.Node + " cannot use the object store"
+	}
+	v.BatchesWithoutRecords = s.checker.batchesWithoutRecords(sn)
+	last, _ := lastComplete(all)
 	switch err := s.obstacle(); {
 	case err != nil:
 		v.Off = messageOf(err)
+	case last.Missing:
+		v.Problem = "the newest backup, " + last.ID + ", is missing or damaged in the object store, and " +
+			cmp.Or(all.Failure, "is being replaced")
 	case overdue(all, policy):
 		v.Problem = cmp.Or(all.Failure, "no control node has completed the backup that is due")
 	}
 	return v
+}
+
+func render(b state.Backup) api.Backup {
+	return api.Backup{ID: b.ID, Time: b.At.UTC(), Bytes: b.Bytes, Key: b.Key}
 }
 
 // overdue reports whether the operator has to look at the backups. A node that dies in each attempt records no failure.

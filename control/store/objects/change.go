@@ -126,15 +126,19 @@ func checkIdle(sn *state.Snapshot) error {
 	return nil
 }
 
-// checkBundle calls checkMoved for a bundle of records, and for the streams that the records refer to.
+// checkBundle calls checkMoved for a bundle of records, reads the records, and calls checkMoved for their streams.
 func (s *Store) checkBundle(ctx context.Context, from, to *setting, sn *state.Snapshot, b *state.Batch, m state.MovedResults) error {
-	if err := checkMoved(ctx, from, to, sn, storedStream{b.ID(), m.Name, m.Bytes}); err != nil || !m.HasObjects || to.store == nil {
+	if err := checkMoved(ctx, from, to, sn, storedStream{b.ID(), m.Name, m.Bytes}); err != nil || to.store == nil {
 		return err
 	}
 	records := &RecordReader{box: s.cfg.Seal, folder: folderIn(to.store, sn, b.ID()), batch: b, bundle: m.Bundle}
+	present := &RecordReader{box: s.cfg.Seal, folder: folderIn(from.store, sn, b.ID()), batch: b, bundle: m.Bundle}
 	for end := m.First; end < m.End(); end++ {
 		t, err := records.Get(ctx, end)
-		if err != nil && !IsLost(err) {
+		if IsLost(err) && (from.store == nil || present.lacks(ctx, end)) {
+			continue // the record is lost already
+		}
+		if err != nil {
 			return fmt.Errorf("the results of batch %s could not be read from the new store: %w", b.ID(), err)
 		}
 		for _, st := range resultStreams(t) {

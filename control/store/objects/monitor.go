@@ -34,8 +34,9 @@ type Monitor struct {
 	log   *slog.Logger
 
 	mu      sync.Mutex
-	checked *setting // the store that the field problem refers to
+	checked *setting // the store that the following fields refer to
 	problem error
+	space   objectstore.Space
 }
 
 // NewMonitor returns a Monitor of store.
@@ -79,11 +80,15 @@ func (m *Monitor) Check(ctx context.Context) error {
 	}
 	within, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	err := checkOrPrepare(within, at, m.state)
+	err := classify(within, at.store, checkOrPrepare(within, at, m.state))
+	var space objectstore.Space
+	if err == nil || OnlyRefusesWrites(err) { // the directory of a store that fails may not be mounted
+		space = measure(within, at.store)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err() // a cancelled check says nothing about the store
 	}
-	m.report(at, err)
+	m.report(at, err, space)
 	if err != nil {
 		return err
 	}
@@ -93,7 +98,7 @@ func (m *Monitor) Check(ctx context.Context) error {
 	return nil
 }
 
-func (m *Monitor) report(at *setting, err error) {
+func (m *Monitor) report(at *setting, err error, space objectstore.Space) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch failing := m.checked == at && m.problem != nil; {
@@ -104,13 +109,18 @@ func (m *Monitor) report(at *setting, err error) {
 	case err == nil && failing:
 		m.log.Info("the object store works again", "store", at.url)
 	}
-	m.checked, m.problem = at, err
+	if m.checked == at && OnlyRefusesWrites(m.problem) && OnlyRefusesWrites(err) { // any store fails a single request
+		m.store.noteRefusal()
+	}
+	m.checked = at
+	m.problem = err
+	m.space = space
 }
 
 func check(ctx context.Context, store objectstore.Store, name string) error {
 	want := []byte(rand.Text())
 	if err := store.Create(ctx, name, want); err != nil {
-		return failed(ctx, "write", err)
+		return writeError{failed(ctx, "write", err), name}
 	}
 	err := failed(ctx, "read", compare(ctx, store, name, want))
 	return cmp.Or(err, failed(ctx, "delete", store.Delete(ctx, name)))

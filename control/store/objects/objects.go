@@ -59,12 +59,15 @@ type Store struct {
 	mu        sync.Mutex
 	setting   *setting
 	maxResult int64
+	fullUntil time.Time // see noteRefusal
 }
 
 // NewStore returns a Store. The callback returns the cluster's current state.
 func NewStore(cfg Config, snapshot func() *state.Snapshot) *Store {
-	return &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult,
+	s := &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult,
 		memory: shares.NewPool(allMemory), parts: sync.Pool{New: func() any { return new(wholePart) }}}
+	s.uploader.Refused = s.noteRefusal
+	return s
 }
 
 // Configure replaces Config.URL and Config.MaxResult. It does not block. A store that cannot be opened
@@ -76,6 +79,7 @@ func (s *Store) Configure(url string, maxResult int64) {
 	if url != s.setting.url {
 		close(s.setting.replaced)
 		s.setting = s.cfg.open(url)
+		s.fullUntil = time.Time{}
 	}
 }
 

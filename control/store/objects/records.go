@@ -158,6 +158,12 @@ func (r *RecordReader) Get(ctx context.Context, end int) (*task.Task, error) {
 	return t, nil
 }
 
+// lacks reports whether Get fails for an index.
+func (r *RecordReader) lacks(ctx context.Context, end int) bool {
+	_, err := r.Get(ctx, end)
+	return err != nil
+}
+
 // entry returns the bytes of the bundle's i-th entry, which are valid until the next call.
 func (r *RecordReader) entry(ctx context.Context, i int) (_ []byte, err error) {
 	if r.offsets == nil {

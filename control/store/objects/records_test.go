@@ -13,6 +13,8 @@ import (
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/internal/objectstore"
+	"ecs/internal/objectstore/connect"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	"ecs/internal/version"
 )
@@ -95,6 +97,32 @@ func TestAChangeMustNotLoseResultsThatHaveMoved(t *testing.T) {
 			t.Errorf("without %s: got %v", missing, err)
 		}
 	}
+}
+
+func TestOneWrongByteInABundleIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, version.Log)
+		b, _ := n.movedBatch(30, rand.New(rand.NewPCG(1, 2)))
+		box, err := seal.NewBox(make([]byte, seal.KeySize))
+		n.must(err)
+		for _, at := range []int64{0, b.Moved[0].Bytes / 2, b.Moved[0].Bytes} { // the last one is in the index
+			dir := t.TempDir()
+			n.must(os.CopyFS(dir, os.DirFS(n.dir)))
+			file := fmt.Sprintf("%s/live/%s/%s.000000", dir, batchID, b.Moved[0].Name)
+			content, err := os.ReadFile(file)
+			n.must(err)
+			content[at]++
+			store, err := connect.Open("file://"+dir, "")
+			n.must(err, os.WriteFile(file, content, 0o600))
+			got, err := objects.Verifier{Store: store, State: n.Snapshot()}.CheckStreams(t.Context(), box, false)
+			if err != nil || len(got.Damaged) != 1 || got.Missing != 0 {
+				t.Errorf("byte %d: got %+v and %v, want one damaged stream", at, got, err)
+			}
+			if err := n.objects.CheckChange(t.Context(), "file://"+dir); !strings.Contains(fmt.Sprint(err), "damaged") {
+				t.Errorf("byte %d: got %v for a move to the damaged copy", at, err)
+			}
+		}
+	})
 }
 
 // Whoever can write to the store can make up a bundle with the right checksums.

@@ -71,7 +71,12 @@ func markRecovery(ctx context.Context, store objectstore.Store, sn *state.Snapsh
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestWithin)
 	defer cancel()
-	err := store.Create(ctx, dirOf(sn)+recoveryMark+sn.Recovery(), []byte(sn.Recovery()))
+	name := dirOf(sn) + recoveryMark + sn.Recovery()
+	// A full store refuses to write even an object that it has, and it needs the sweep that follows.
+	err := compare(ctx, store, name, []byte(sn.Recovery()))
+	if err != nil {
+		err = store.Create(ctx, name, []byte(sn.Recovery()))
+	}
 	if err != nil && !errors.Is(err, objectstore.ErrExists) {
 		return fmt.Errorf("mark the recovery in the object store: %w", err)
 	}

@@ -1,10 +1,14 @@
 package objects
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
+	"iter"
+	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -28,10 +32,8 @@ func Needed(sn *state.Snapshot) bool {
 	for range storedStreams(sn) {
 		return true
 	}
-	for b := range sn.Batches() {
-		if len(b.Moved) > 0 {
-			return true
-		}
+	for range bundles(sn) {
+		return true
 	}
 	return false
 }
@@ -65,57 +67,123 @@ func (v Verifier) checkBlob(ctx context.Context, b *state.Blob, read bool) error
 	if !read {
 		return folder.FindByList(ctx, BlobStream, b.Bytes)
 	}
-	content := folder.Reader(ctx, BlobStream, b.Bytes, 0, b.Bytes)
+	return readStream(ctx, folder, BlobStream, b.Bytes)
+}
+
+// readStream reads a whole stream, which verifies its checksums.
+func readStream(ctx context.Context, folder objectstore.Folder, name string, bytes int64) error {
+	content := folder.Reader(ctx, name, bytes, 0, bytes)
 	defer content.Close()
 	_, err := io.Copy(io.Discard, content)
 	return err
 }
 
-// MissingStreams looks up the stored results and input files, and counts them. The box decrypts the records of batches.
-func (v Verifier) MissingStreams(ctx context.Context, box *seal.Box) (missing, all int, _ error) {
-	var absent atomic.Int64
-	lookups, ctx := errgroup.WithContext(ctx)
-	lookups.SetLimit(lookupsAtOnce)
-	find := func(st storedStream) {
-		all++
-		lookups.Go(func() error {
-			if err := folderIn(v.Store, v.State, st.of).Find(ctx, st.name, st.bytes); !IsLost(err) {
-				return err
-			}
-			absent.Add(1)
-			return nil
-		})
+// Streams is the result of CheckStreams.
+type Streams struct {
+	All, Missing int
+	// Damaged has the ID of the task or batch of each damaged stream, sorted. These streams do not count as missing.
+	Damaged []task.ID
+}
+
+// CheckStreams counts the stored results, input files and bundles of records. With read it verifies the checksums of
+// all their bytes. Otherwise it reads only the bundles, and looks up the rest. The box decrypts the records.
+func (v Verifier) CheckStreams(ctx context.Context, box *seal.Box, read bool) (Streams, error) {
+	var mu sync.Mutex
+	var found Streams
+	// count returns the error of a check if that says nothing about the stream.
+	count := func(of task.ID, err error) error {
+		mu.Lock()
+		defer mu.Unlock()
+		found.All++
+		switch {
+		case errors.Is(err, objectstore.ErrNotFound):
+			found.Missing++
+		case errors.Is(err, objectstore.ErrDamaged):
+			found.Damaged = append(found.Damaged, of)
+		default:
+			return err
+		}
+		return nil
+	}
+	checks, ctx := errgroup.WithContext(ctx)
+	checks.SetLimit(lookupsAtOnce)
+	check := func(st storedStream) {
+		checks.Go(func() error { return count(st.of, v.checkStream(ctx, st, read)) })
 	}
 	for st := range storedStreams(v.State) {
 		if st.name != BlobStream {
-			find(st)
+			check(st)
 		}
 	}
-	unread := v.eachMoved(ctx, box, find)
-	if err := lookups.Wait(); err != nil {
-		return 0, 0, err
+	var unread error
+	for b, m := range bundles(v.State) {
+		if unread = count(b.ID(), v.readBundle(ctx, box, b, m, check)); unread != nil {
+			break
+		}
 	}
-	return int(absent.Load()), all, unread
+	if err := cmp.Or(checks.Wait(), unread); err != nil {
+		return Streams{}, err
+	}
+	slices.Sort(found.Damaged)
+	return found, nil
 }
 
-// eachMoved calls do for each bundle of records, and for the streams that its records refer to.
-func (v Verifier) eachMoved(ctx context.Context, box *seal.Box, do func(storedStream)) error {
-	for b := range v.State.Batches() {
-		for _, m := range b.Moved {
-			do(storedStream{b.ID(), m.Name, m.Bytes})
-			records := &RecordReader{box: box, folder: folderIn(v.Store, v.State, b.ID()), batch: b, bundle: m.Bundle}
-			for i := m.First; m.HasObjects && i < m.End(); i++ {
-				t, err := records.Get(ctx, i)
-				if IsLost(err) {
-					break
-				} else if err != nil {
-					return err
-				}
-				for _, st := range resultStreams(t) {
-					do(st)
+func (v Verifier) checkStream(ctx context.Context, st storedStream, read bool) error {
+	folder := folderIn(v.Store, v.State, st.of)
+	if read {
+		return readStream(ctx, folder, st.name, st.bytes)
+	}
+	return folder.Find(ctx, st.name, st.bytes)
+}
+
+// readBundle reads all records of a bundle, and calls do for the streams that they refer to. It goes on after a record
+// that is lost, and then returns that record's error.
+func (v Verifier) readBundle(ctx context.Context, box *seal.Box, b *state.Batch, m state.MovedResults, do func(storedStream)) error {
+	records := &RecordReader{box: box, folder: folderIn(v.Store, v.State, b.ID()), batch: b, bundle: m.Bundle}
+	var lost error
+	for i := m.First; i < m.End(); i++ {
+		t, err := records.Get(ctx, i)
+		if err != nil && !IsLost(err) {
+			return err
+		}
+		lost = cmp.Or(lost, err)
+		for _, st := range resultStreams(t) {
+			do(st)
+		}
+	}
+	return lost
+}
+
+// BatchesWithoutRecords returns the batches that lack a bundle of records, sorted. It only looks the bundles up.
+func (v Verifier) BatchesWithoutRecords(ctx context.Context) ([]task.ID, error) {
+	var mu sync.Mutex
+	lacking := make(map[task.ID]bool)
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(blobsAtOnce)
+	for b, m := range bundles(v.State) {
+		lookups.Go(func() error {
+			if err := v.checkStream(ctx, storedStream{b.ID(), m.Name, m.Bytes}, false); !IsLost(err) {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			lacking[b.ID()] = true
+			return nil
+		})
+	}
+	err := lookups.Wait()
+	return slices.Sorted(maps.Keys(lacking)), err
+}
+
+// bundles iterates over the bundles of records that the state expects in the store.
+func bundles(sn *state.Snapshot) iter.Seq2[*state.Batch, state.MovedResults] {
+	return func(yield func(*state.Batch, state.MovedResults) bool) {
+		for b := range sn.Batches() {
+			for _, m := range b.Moved {
+				if !yield(b, m) {
+					return
 				}
 			}
 		}
 	}
-	return nil
 }

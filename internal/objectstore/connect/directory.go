@@ -86,6 +86,8 @@ func (d *directory) failed(verb string, err error) error {
 		switch err = errno; errno {
 		case syscall.EROFS:
 			remedy = ". Mount it for writing. For a control node under systemd, also add it to ReadWritePaths of ecs-control.service"
+		case syscall.ENOSPC, syscall.EDQUOT:
+			remedy = `. See "The object store is full" in the runbooks`
 		case syscall.EACCES, syscall.EPERM:
 			remedy = ". The directory must belong to the user of the control nodes, and an NFS server must export it with no_root_squash or all_squash"
 		}

@@ -1,6 +1,8 @@
 package doctor
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -8,31 +10,75 @@ import (
 	"ecs/proto/api"
 )
 
-// backupRunbook is the section of the runbooks that a control node's warning about backups names.
-const backupRunbook = "A backup is overdue"
+// These are the sections of the runbooks that a control node's warnings about backups name.
+const (
+	backupRunbook     = "A backup is overdue"
+	lostBackupRunbook = "A backup is missing or damaged"
+)
 
-// backups judges whether the cluster could be restored.
-func backups(c *api.Cluster) []Finding {
-	const recently = 48 * time.Hour // ecs-backup.timer runs once a day
-	switch b := c.Backups; {
-	case b == nil:
-		return nil
-	case b.Problem != "":
-		return []Finding{fault(fmt.Sprintf("See %q in the runbooks.", backupRunbook), "a backup is overdue: %s; %s", b.Problem, DescribeBackups(b))}
-	case b.Off != "":
-		f := warn("See ops/runbooks/backup.md. Without a backup, API keys, images and paused sandboxes are lost with the control nodes.", "%s", DescribeBackups(b))
-		if time.Since(b.LastFile) < recently {
-			f.Severity = Advice
-		}
-		return []Finding{f}
-	case b.Missing > 0:
-		return []Finding{warn("Check that the bucket has no lifecycle rule, and that the cluster's directory was copied whole if the store has changed.",
-			"backups that have vanished from the object store: %d; %s", b.Missing, DescribeBackups(b))}
-	case len(b.Stored) == 0:
-		return []Finding{warn("Run `ecsctl cluster backup now`.", "backups are on, but the object store has none yet")}
+// CheckBackups has a cluster compare its backups with the object store; see api.Client.CheckBackups. If that is not
+// possible, it returns the backups in the cluster's status, which may be nil. After a failure their Unchecked says why.
+func CheckBackups(ctx context.Context, client *api.Client, status *api.Cluster, verify bool) *api.Backups {
+	if status.Backups == nil || len(status.Backups.Stored) == 0 {
+		return status.Backups
 	}
-	return well("%s", DescribeBackups(c.Backups))
+	recorded := *status.Backups
+	if status.Leader == "" {
+		recorded.Unchecked = "the cluster has no leader"
+		return &recorded
+	}
+	checked, err := client.CheckBackups(ctx, verify)
+	if err == nil {
+		return checked
+	}
+	if !errors.Is(err, &api.Problem{Code: api.CodeNotAllowed}) { // release 1.4.0 has only its records
+		recorded.Unchecked = err.Error()
+	}
+	return &recorded
 }
+
+// backups judges whether the cluster could be restored. It calls the backups good only if the newest one was just read.
+func backups(b *api.Backups) []Finding {
+	if b == nil {
+		return nil
+	}
+	var found []Finding
+	switch {
+	case b.Problem != "":
+		found = append(found, fault(seeRunbook(backupRunbook), "a backup is overdue: %s; %s", b.Problem, DescribeBackups(b)))
+	case b.Off != "":
+		found = append(found, backupsAreOff(b))
+	case b.Unchecked != "" && len(b.Stored) > 0:
+		found = append(found, fault(seeRunbook(storeRunbook), "%s", DescribeBackups(b)))
+	case b.Missing > 0:
+		found = append(found, warn(seeRunbook(lostBackupRunbook), "%s", DescribeBackups(b)))
+	case len(b.Stored) == 0:
+		found = append(found, warn("Run `ecsctl cluster backup now`.", "backups are on, but the object store has none yet"))
+	case !b.Verified:
+		const remedy = "Try again later, because the control node limits how much it reads for this check. " +
+			"A node of release 1.4.0 must be upgraded first."
+		found = append(found, warn(remedy, "the checksum of the newest backup was not verified; %s", DescribeBackups(b)))
+	}
+	for _, id := range b.BatchesWithoutRecords {
+		const detail = "the object store lacks records of batch %s, so neither the cluster nor its backups have all its results"
+		found = append(found, fault(seeRunbook(lostBackupRunbook), detail, id))
+	}
+	if len(found) > 0 {
+		return found
+	}
+	return well("%s; %s has its checksum", DescribeBackups(b), b.Stored[0].ID)
+}
+
+func backupsAreOff(b *api.Backups) Finding {
+	const recently = 48 * time.Hour // ecs-backup.timer runs once a day
+	f := warn("See ops/runbooks/backup.md. Without a backup, API keys, images and paused sandboxes are lost with the control nodes.", "%s", DescribeBackups(b))
+	if time.Since(b.LastFile) < recently {
+		f.Severity = Advice
+	}
+	return f
+}
+
+func seeRunbook(section string) string { return fmt.Sprintf("See %q in the runbooks.", section) }
 
 // DescribeBackups says in one line how old the last backup is. It returns "" for nil.
 func DescribeBackups(b *api.Backups) string {
@@ -41,7 +87,10 @@ func DescribeBackups(b *api.Backups) string {
 	}
 	age := func(t time.Time) api.Duration { return api.Duration(max(0, time.Since(t)).Round(time.Second)) }
 	var parts []string
-	if len(b.Stored) > 0 {
+	if len(b.Stored) > 0 && b.Unchecked != "" {
+		const text = "the last one was made %s ago, but it is unknown whether the object store still has it: %s"
+		parts = append(parts, fmt.Sprintf(text, age(b.Stored[0].Time), b.Unchecked))
+	} else if len(b.Stored) > 0 {
 		parts = append(parts, fmt.Sprintf("the last one is %s old, and the object store has %d", age(b.Stored[0].Time), len(b.Stored)))
 	}
 	if !b.LastFile.IsZero() {
@@ -49,6 +98,9 @@ func DescribeBackups(b *api.Backups) string {
 	}
 	if len(parts) == 0 {
 		parts = append(parts, "there is none")
+	}
+	if b.Missing > 0 {
+		parts = append(parts, fmt.Sprint("missing or damaged: ", b.Missing))
 	}
 	if b.HeldBytes > 0 {
 		parts = append(parts, api.Size(b.HeldBytes).Rounded()+" of deleted layers stay for them")

@@ -10,17 +10,22 @@ import (
 
 func TestBackupsAreJudged(t *testing.T) {
 	stored := []api.Backup{{Time: time.Now().Add(-3 * time.Hour)}}
-	for want, c := range map[Severity]struct {
+	for _, c := range []struct {
+		want    Severity
 		backups api.Backups
 		says    string
 	}{
-		OK:      {api.Backups{Stored: stored}, "the last one is 3h"},
-		Advice:  {api.Backups{Off: "no key", LastFile: stored[0].Time}, "to a file is 3h"},
-		Warning: {api.Backups{Off: "no key"}, "there is none; no key"},
-		Fault:   {api.Backups{Stored: stored, Problem: "the disk is full"}, "the disk is full"},
+		{OK, api.Backups{Stored: stored, Verified: true}, "the last one is 3h"},
+		{Advice, api.Backups{Off: "no key", LastFile: stored[0].Time}, "to a file is 3h"},
+		{Warning, api.Backups{Off: "no key"}, "there is none; no key"},
+		{Warning, api.Backups{Stored: stored}, "not verified"},
+		{Warning, api.Backups{Stored: stored, Verified: true, Missing: 2}, "missing or damaged: 2"},
+		{Fault, api.Backups{Stored: stored, Problem: "the disk is full"}, "the disk is full"},
+		{Fault, api.Backups{Stored: stored, Unchecked: "no route"}, "unknown whether"},
+		{Fault, api.Backups{Stored: stored, Verified: true, BatchesWithoutRecords: []string{"b1"}}, "batch b1"},
 	} {
-		if got := backups(&api.Cluster{Backups: &c.backups}); len(got) != 1 || got[0].Severity != want || !strings.Contains(got[0].Detail, c.says) {
-			t.Errorf("got %+v, want %s with %q", got, want, c.says)
+		if got := backups(&c.backups); len(got) != 1 || got[0].Severity != c.want || !strings.Contains(got[0].Detail, c.says) {
+			t.Errorf("got %+v, want %s with %q", got, c.want, c.says)
 		}
 	}
 }

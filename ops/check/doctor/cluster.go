@@ -50,7 +50,7 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 		ofStatus("certificates", certificates),
 		withLeader(Check{"agents", func(ctx context.Context) []Finding { return allAgents(ctx, client, status.Voters) }}),
 		withLeader(Check{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }}),
-		withLeader(ofStatus("backups", backups)),
+		withLeader(Check{"backups", func(ctx context.Context) []Finding { return backups(CheckBackups(ctx, client, status, true)) }}),
 		withLeader(visitor.Check(client)),
 		withLeader(ofStatus("scaler", scaler)),
 	}

@@ -15,6 +15,9 @@ const namesRunbook = " (runbook: "
 
 const seeDamagedData = "See \"The data of a control node is damaged\" in the runbooks."
 
+// ownChecks are the sections of the runbooks whose warnings other checks report.
+var ownChecks = []string{storeRunbook, fullStoreRunbook, settingsRunbook, backupRunbook, lostBackupRunbook}
+
 // data judges the last comparison of the control nodes' states, and their disks.
 func data(c *api.Cluster) []Finding {
 	found := well("replicas: %s", DescribeComparison(c))
@@ -22,7 +25,7 @@ func data(c *api.Cluster) []Finding {
 		found = []Finding{fault(seeDamagedData, "replicas: %s", DescribeComparison(c))}
 	}
 	for _, w := range c.Health.Warnings {
-		if text, section, ok := strings.Cut(w, namesRunbook); ok && !slices.Contains([]string{storeRunbook, settingsRunbook, backupRunbook}, strings.TrimSuffix(section, ")")) {
+		if text, section, ok := strings.Cut(w, namesRunbook); ok && !slices.Contains(ownChecks, strings.TrimSuffix(section, ")")) {
 			found = append(found, warn(fmt.Sprintf("See %q in the runbooks.", strings.TrimSuffix(section, ")")), "%s", text))
 		}
 	}

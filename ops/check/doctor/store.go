@@ -11,6 +11,9 @@ import (
 // objectStore reports the same problem with its cause, so the other checks leave the warning out.
 const storeRunbook = "The object store fails"
 
+// fullStoreRunbook is like storeRunbook for a store that is full, or nearly so.
+const fullStoreRunbook = "The object store is full"
+
 // objectStore judges a control node's answer to the request to test the object store.
 func objectStore(s *api.ObjectStore, err error) []Finding {
 	refused := new(api.Problem)
@@ -26,8 +29,14 @@ func objectStore(s *api.ObjectStore, err error) []Finding {
 		return well("the cluster has none, so results are kept on the agents")
 	}
 	var found []Finding
-	if s.Problem != "" {
+	if s.RefusesWrites {
+		const detail = "%s is full or refuses writes, so pauses and backups fail, and new results stay on the agents: %s"
+		found = append(found, fault(seeRunbook(fullStoreRunbook)+" Otherwise: "+storeRemedy(s.URL), detail, s.URL, s.Problem))
+	} else if s.Problem != "" {
 		found = append(found, fault(storeRemedy(s.URL), "%s does not work, so new results stay on the agents and stored ones may be unreadable: %s", s.URL, s.Problem))
+	}
+	if s.NearlyFull != "" && !s.RefusesWrites {
+		found = append(found, warn(seeRunbook(fullStoreRunbook), "%s is nearly full: %s", s.URL, s.NearlyFull))
 	}
 	if !s.Enabled {
 		found = append(found, Finding{Severity: Advice, Detail: s.URL + " is not used until the upgrade of the cluster is finalized",

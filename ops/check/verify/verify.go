@@ -175,6 +175,8 @@ func checksOf(t Target) []Check {
 		Check{"previewSweep", "refuse to count unknown objects with an unknown parameter", cluster.refuses(http.MethodGet, "/v2/cluster/sweep?unknown", "")},
 		Check{"sweep", "refuse to delete them with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/cluster/sweep?unknown", "")},
 		Check{"backUp", "refuse to back up the cluster with an unknown parameter", cluster.refuses(http.MethodPost, "/v2/cluster/backups?unknown", "")},
+		Check{"checkBackups", "refuse to check the backups with an unknown parameter", cluster.refuses(http.MethodGet, "/v2/cluster/backups?unknown", "")},
+		Check{"removeBackups", "refuse to delete them with an unknown parameter", cluster.refuses(http.MethodDelete, "/v2/cluster/backups?unknown", "")},
 		Check{"getStore", "describe the object store", tasks.store},
 		Check{"checkStore", "write, read and delete a test object in the object store", tasks.checkStore},
 		Check{"findLogs", "collect the log lines of this run", tasks.logs},

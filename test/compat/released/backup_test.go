@@ -36,8 +36,8 @@ func TestTheBackupInTheStoreOpensWhole(t *testing.T) {
 		if err != nil || layers.Images == 0 || layers.Paused != 1 || len(layers.Broken) > 0 {
 			t.Errorf("got the layers %+v, want whole images and one paused sandbox: %v", layers, err)
 		}
-		if missing, all, err := saved.CheckResults(t.Context(), store); err != nil || missing > 0 || all == 0 {
-			t.Errorf("%d of %d results are missing: %v", missing, all, err)
+		if got, err := saved.CheckResults(t.Context(), store, true); err != nil || got.Missing+len(got.Damaged) > 0 || got.All == 0 {
+			t.Errorf("got the results %+v, want all of them: %v", got, err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 )
 
@@ -19,6 +20,7 @@ type Console struct {
 
 	status    *statusLine // nil unless stderr is a terminal
 	downloads downloads
+	said      sync.Map // has the texts of SayOnce as keys
 }
 
 // Say prints a message for people to stderr.
@@ -28,6 +30,13 @@ func (c *Console) Say(format string, args ...any) {
 		text = strings.ReplaceAll(text, "\n", "\r\n")
 	}
 	fmt.Fprint(c.Stderr, text)
+}
+
+// SayOnce prints a text from the cluster like Say, unless it has printed that text before.
+func (c *Console) SayOnce(text string) {
+	if _, said := c.said.LoadOrStore(text, true); !said {
+		c.Say("%s", Printable(text))
+	}
 }
 
 // Progress prints a step of a long command to stdout, with control characters escaped.

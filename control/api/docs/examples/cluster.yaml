@@ -132,6 +132,25 @@ backUp:
       fmt.Println(backup.ID)
     answer: {id: backup-20261220-212505-n7dxk2nfns, time: *now, bytes: 48213, key: 5d41c0a9e3b7f268}
 
+checkBackups:
+  - go: |
+      backups, err := client.CheckBackups(ctx, false)
+      CHECK
+      fmt.Println(len(backups.Stored), backups.Verified)
+    answer:
+      interval: 1h
+      stored: [{id: backup-20261220-212505-n7dxk2nfns, time: *now, bytes: 48213, key: 5d41c0a9e3b7f268}]
+      verified: true
+      held_bytes: 0
+
+removeBackups:
+  - path: /v2/cluster/backups?missing=true
+    go: |
+      removed, err := client.RemoveBackups(ctx, api.BackupChoice{Missing: true})
+      CHECK
+      fmt.Println(removed.Missing)
+    answer: {removed: [], missing: 1, files: 0, left: 24, freed_bytes: 0, held_bytes: 0}
+
 rotateGossipKey:
   - go: |
       rotation, err := client.RotateGossipKey(ctx)
