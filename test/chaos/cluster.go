@@ -42,12 +42,13 @@ type cluster struct {
 	witness                     string // directory for the heartbeats of programs
 	net                         *network
 	nodes                       []*node
-	objects                     *s3.Server // nil: the cluster has no object store
-	pulls                       *pullWork  // nil: the cluster has no registry, and runs no batches of new images
-	snapshotEntries             int        // a few hundred, so that there are snapshots and truncated logs
-	direct, docker              bool       // agents have that runtime instead of the package's
-	batches                     bool       // it runs batches, and keeps few records
-	pauses                      bool       // it runs sandboxes, and has no agents for processes
+	objects                     *s3.Server  // nil: the cluster has no object store
+	pulls                       *pullWork   // nil: the cluster has no registry, and runs no batches of new images
+	backups                     *backupWork // nil: the cluster makes no backups
+	snapshotEntries             int         // a few hundred, so that there are snapshots and truncated logs
+	direct, docker              bool        // agents have that runtime instead of the package's
+	batches                     bool        // it runs batches, and keeps few records
+	pauses                      bool        // it runs sandboxes, and has no agents for processes
 }
 
 // node is one process and, for an agent with containers, its fence.

@@ -56,6 +56,10 @@
 // sandbox is paused, and is resumed after both agents have lost their disks. Two more clients have sandboxes that are
 // saved every second. They rarely pause them, and leave them running when the disks are lost.
 //
+// With -backups, the cluster also makes backups. The newest one is deleted, cut, changed or replaced by an older one,
+// and the store refuses all writes until a deleted batch has left it. During and after each of these faults, doctor and
+// "backup test" are asked about the backups. "-only backup" selects these faults.
+//
 // With -drill, all packets of the leader or of a zone are dropped. A task is submitted through the other control nodes
 // every 100 ms until one is accepted.
 //

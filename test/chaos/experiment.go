@@ -77,6 +77,12 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 			return nil, err
 		}
 	}
+	if r.backups {
+		var err error
+		if r.c.backups, err = newBackupWork(ctx, r.c); err != nil {
+			return nil, err
+		}
+	}
 	h := &check.History{Before: r.sizes(), Nodes: len(r.c.nodes), Began: daemon.Boottime()}
 	w := &workload{c: r.c, tasks: make(map[string]check.Task), asked: make(map[string]api.TaskRequest), lasting: fewLast, clients: clients}
 	alone := 1
@@ -134,6 +140,9 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	work.Wait()
 	if r.c.pulls != nil {
 		h.Pulls = r.c.pulls.finish()
+	}
+	if r.backups {
+		h.Backups = &r.c.backups.seen
 	}
 	if r.pauses {
 		h.Sandboxes = sandboxes.finish(ctx, m)
@@ -383,6 +392,10 @@ func (r *experiment) summary(h *check.History) {
 		len(h.Lives), check.Replaced(h), h.Snapshots, r.c.snapshotEntries, len(h.Fetches), refused, check.Found(h), len(h.Faults), len(kinds))
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		fmt.Printf("%12d  %s\n", kinds[kind], kind)
+	}
+	if b := h.Backups; b != nil {
+		r.say("backups were called good %d times, and replaced %d times; %d batches were deleted from a full store",
+			len(b.Verdicts), b.Replaced, len(b.Freed))
 	}
 	if len(h.Pulls) > 0 {
 		r.say("%d batches of %d items began during a fault of their image's source", len(h.Pulls), pullItems)

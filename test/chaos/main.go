@@ -38,6 +38,7 @@ type options struct {
 	store      bool
 	batches    bool
 	pauses     bool
+	backups    bool
 	mistake    string
 	keep       bool
 	again      bool
@@ -79,6 +80,7 @@ func run(args []string) int {
 	flags.BoolVar(&o.store, "store", true, "give the cluster an object store, which fails and hangs, and delete the disks of agents; never with -drill or -mistake")
 	flags.BoolVar(&o.batches, "batches", false, "run detached batches of processes instead of single tasks, with a small max_finished, and read their results only at the end")
 	flags.BoolVar(&o.pauses, "pauses", false, "pause and resume sandboxes instead of running single tasks, on the agents with containers alone")
+	flags.BoolVar(&o.backups, "backups", false, "make backups, delete and damage them, fill the object store, and check what doctor and backup test say")
 	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")
@@ -138,6 +140,12 @@ func (o *options) settle() error {
 	if o.store = o.store && o.drill == "" && o.mistake == ""; o.store {
 		kinds = append(slices.Concat(kinds, storeFaults), wipeFault)
 	}
+	if o.backups {
+		if !o.store || o.pauses {
+			return errors.New("-backups needs the object store and agents for processes: leave out -store=false, -pauses, -drill and -mistake")
+		}
+		kinds = append(slices.Concat(kinds, backupFaults), fullStore)
+	}
 	if o.direct && o.docker {
 		return errors.New("choose either -direct or -docker")
 	}
@@ -193,7 +201,7 @@ var (
 
 // brokenPromise returns the error for some violations.
 func brokenPromise(violations []check.Violation) error {
-	late := []string{"floor", "L2", "L3", "L4", "L5", "L6", "L9"} // not L1 and L8, because the task or its result may be lost
+	late := []string{"floor", "L2", "L3", "L4", "L5", "L6", "L9", "L10"} // not L1 and L8, because the task or its result may be lost
 	switch {
 	case len(violations) == 0:
 		return nil
@@ -233,8 +241,11 @@ func chaos(ctx context.Context, o options) (err error) {
 	if o.mistake != "" {
 		tags = "ecs_mistake_" + o.mistake
 	}
-	if err := wallclock.Build(ctx, bin, tags,
-		"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper", "ecs/cmd/ecs-init", "ecs/test/chaos"); err != nil {
+	programs := []string{"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper", "ecs/cmd/ecs-init", "ecs/test/chaos"}
+	if o.backups {
+		programs = append(programs, "ecs/cmd/ecsctl")
+	}
+	if err := wallclock.Build(ctx, bin, tags, programs...); err != nil {
 		return fmt.Errorf("build the daemons: %w", err)
 	}
 	var engine *client.Client

@@ -224,8 +224,8 @@ type nemesis struct {
 }
 
 // run causes faults on several lanes at the same time, so that they occur alone and in
-// pairs: one lane for control nodes, one for each kind of agent, one for the store and one for the registry. The
-// seed determines the faults, their targets and times, but not which node is the leader then.
+// pairs: one lane for control nodes, one for each kind of agent, and one each for the store, the registry and
+// the backups. The seed determines the faults, their targets and times, but not which node is the leader then.
 //
 // At first a number of agents (alone) are lost for a long time, one after the other and
 // without other faults, so that L3 can be checked.
@@ -263,6 +263,9 @@ func (m *nemesis) run(ctx context.Context, seed uint64, alone int, over func() b
 	}
 	if m.c.pulls != nil {
 		lanes.Go(func() { m.registryLane(ctx, rand.New(rand.NewPCG(seed, 101)), over) })
+	}
+	if m.c.backups != nil {
+		lanes.Go(func() { m.backupLane(ctx, rand.New(rand.NewPCG(seed, 102)), over) })
 	}
 	lanes.Wait()
 }

@@ -44,6 +44,8 @@
 //     that was passed on has run no program, and counts for neither S6 nor S7.
 //   - S26: Every item of a batch runs its image, even if no agent had the image when the registry or the object store
 //     began to throttle or fail.
+//   - S27: Whenever doctor calls the backups good, the newest one is in the store unchanged. Whenever "backup test"
+//     calls a backup good, it can be restored.
 //
 // # Liveness
 //
@@ -60,6 +62,7 @@
 //   - L9: A task says "stored: false" only after a fault of the store or of its agent during its last attempt. One task
 //     in a hundred may do so without a fault, because the machine may be busy. At least half of the results are stored
 //     when their task ends.
+//   - L10: Within 90 s after its deletion, a full store no longer has the results of a batch.
 //
 // # Other failures
 //

@@ -151,6 +151,8 @@ type History struct {
 	Fetches []Fetch
 	// Store is nil if the cluster had no object store.
 	Store *Store
+	// Backups is nil if the cluster made none.
+	Backups *Backups
 	// Batches is nil if the clients submitted single tasks.
 	Batches *Batches
 	// Pulls are the batches that began during a fault of the registry or the store, with images that no agent had.
@@ -243,6 +245,7 @@ func All(h *History, floor Floor) []Violation {
 	r.refused(h)
 	r.fetched(h)
 	r.stored(h, floor)
+	r.backups(h)
 	r.batches(h)
 	r.pulls(h, floor)
 	r.sandboxes(h, floor)

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3afero"
@@ -56,6 +57,7 @@ type Server struct {
 
 	mu       sync.Mutex
 	state    State
+	full     bool
 	changed  chan struct{}
 	requests map[string]int
 }
@@ -122,6 +124,36 @@ func (s *Server) Set(state State) {
 	s.changed = make(chan struct{})
 }
 
+// SetFull makes the server refuse new objects with 507, as MinIO does when its disks are full. This applies in every state.
+func (s *Server) SetFull(full bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.full = full
+}
+
+// Object returns the content of an object, in any state of the server.
+func (s *Server) Object(name string) ([]byte, error) {
+	object, err := s.backend.GetObject(Bucket, name, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer object.Contents.Close()
+	return io.ReadAll(object.Contents)
+}
+
+// Put creates or replaces an object, in any state of the server.
+func (s *Server) Put(name string, content []byte) error {
+	header := map[string]string{"Last-Modified": time.Now().UTC().Format(http.TimeFormat)} // clients insist on it
+	_, err := s.backend.PutObject(Bucket, name, header, bytes.NewReader(content), int64(len(content)), nil)
+	return err
+}
+
+// Delete removes an object, in any state of the server.
+func (s *Server) Delete(name string) error {
+	_, err := s.backend.DeleteObject(Bucket, name)
+	return err
+}
+
 // Requests returns how many requests have arrived, by their method. A list counts as GET.
 func (s *Server) Requests() map[string]int {
 	s.mu.Lock()
@@ -145,7 +177,14 @@ func (s *Server) Names() (names []string, err error) {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.requests[r.Method]++
+	refused := s.full && r.Method == http.MethodPut
 	s.mu.Unlock()
+	if refused {
+		_, _ = io.Copy(io.Discard, r.Body) // otherwise the client may see a broken connection instead of the status
+		w.WriteHeader(http.StatusInsufficientStorage)
+		fmt.Fprint(w, "<Error><Code>StorageFull</Code><Message>The test has filled the store.</Message></Error>")
+		return
+	}
 	switch s.await(r) {
 	case Failing, Hanging:
 		w.WriteHeader(http.StatusServiceUnavailable)
