@@ -48,9 +48,9 @@ func (r *Reporter) whyLeaderless() string {
 		}
 	}
 	switch {
-	case 2*seen > voters:
-		return fmt.Sprintf("%d of the %d voting control nodes are running, so check that they have their data, "+
-			"and that the others can reach this node at %s", seen, voters, self.RaftAddr)
+	case 2*seen > voters: // Gossip lists a node for a while after it has stopped.
+		return fmt.Sprintf("%d of the %d voting control nodes were seen lately; check that they still run and have "+
+			"their data, and that they can reach this node at %s", seen, voters, self.RaftAddr)
 	case configured != self.RaftAddr:
 		return fmt.Sprintf("this node's address has changed from %s to %s, and it sees %d of the %d voting control nodes; "+
 			"run `ecsctl join --role control ADDRESS` on its machine, with the present address of another control node",
