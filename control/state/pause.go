@@ -175,5 +175,19 @@ func (c *change) dropSaved(t *task.Task) {
 
 // ErrPaused refuses a request that needs a running sandbox. The task must be paused.
 func ErrPaused(t *task.Task) error {
-	return &task.Error{Code: task.CodePaused, Task: t.ID, Message: fmt.Sprintf("%s; `ecsctl resume %s` starts it from its saved files", t.Paused.Reason, t.ID)}
+	advice := fmt.Sprintf("`ecsctl resume %s` starts it from its saved files", t.ID)
+	if cannotStart(t) {
+		advice = "its saved files are kept, but another resume would fail in the same way"
+	}
+	return &task.Error{Code: task.CodePaused, Task: t.ID, Message: t.Paused.Reason + "; " + advice}
+}
+
+// cannotStart reports whether a paused sandbox has failed to resume because of its own settings or its saved image.
+func cannotStart(t *task.Task) bool {
+	if t.Paused.Cause != task.PauseResumeFailed || len(t.Attempts) == 0 {
+		return false
+	}
+	last := t.Attempts[len(t.Attempts)-1]
+	ownFault := last.Outcome == task.StartFailed || last.Outcome == task.ImageInvalid
+	return ownFault && last.EndedAt.Equal(t.Paused.Since) // Otherwise a later resume has timed out in the queue.
 }
