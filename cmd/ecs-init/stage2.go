@@ -98,7 +98,11 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if err := known.setOOMScore(o.OOMScoreAdj); err != nil {
 		return err
 	}
-	if o.Helper != nil && o.Helper.Idle && o.User == sandbox.E2BUser && slices.Contains(o.Env, sandbox.E2BMark) &&
+	idle := o.Helper != nil && o.Helper.Idle
+	if idle && o.Resumed {
+		return resume(o, known, up)
+	}
+	if idle && o.User == sandbox.E2BUser && slices.Contains(o.Env, sandbox.E2BMark) &&
 		!o.Unpack && len(o.Files)+len(o.Directories) == 0 {
 		o.User = "0" // the account may not exist yet, and only commands need it
 	}
@@ -123,7 +127,6 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if err != nil {
 		return err
 	}
-	idle := o.Helper != nil && o.Helper.Idle
 	if !idle || len(o.Bundles) > 0 {
 		if err := who.become(o.Caps, o.AllowSetuid); err != nil {
 			return err
@@ -132,11 +135,8 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if err := writeBundles(o.Bundles); err != nil {
 		return err
 	}
-	if idle { // there is no program to execute
-		if err := sendStarted(up); err != nil {
-			return err
-		}
-		os.Exit(exitDone)
+	if idle {
+		return startIdle(up)
 	}
 	if !entered {
 		if err := syscall.Chdir(o.Workdir); err != nil {
@@ -152,6 +152,15 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 		return err
 	}
 	return execute(o.Argv, env, known.ignored, up)
+}
+
+// startIdle reports the start of a task that has no program to execute, and exits. It returns only if that fails.
+func startIdle(up *stageConn) error {
+	err := sendStarted(up)
+	if err == nil {
+		os.Exit(exitDone)
+	}
+	return err
 }
 
 // becomeRoot changes to user 0 for steps that need the container's root.

@@ -141,6 +141,13 @@ func (i *identity) check(reserved int) error {
 	return nil
 }
 
+// These limits apply to /etc/passwd and /etc/group, in bytes. The rest of a longer file or line is ignored, so that
+// neither can keep a container busy or use up its memory.
+const (
+	maxTable = 64 << 20
+	maxLine  = 1 << 20
+)
+
 // table is a file with one entry per line. A short file is read completely when it is
 // opened.
 type table struct {
@@ -161,7 +168,7 @@ func openTable(path string) table {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return table{err: errors.Join(fmt.Errorf("%s is not a regular file", path), f.Close())}
 	}
-	t := table{path: path, in: bufio.NewReader(f)}
+	t := table{path: path, in: bufio.NewReader(io.LimitReader(f, maxTable))}
 	_, _ = t.in.Peek(t.in.Size()) // an error will be returned by the next read too
 	return t
 }
@@ -173,14 +180,7 @@ func (t table) lines(found func(fields []string) bool) error {
 		return t.err
 	}
 	for {
-		line, err := t.in.ReadSlice('\n')
-		if errors.Is(err, bufio.ErrBufferFull) {
-			line = slices.Clone(line)
-			var rest []byte
-			if rest, err = t.in.ReadBytes('\n'); len(rest) < initwire.MaxPayload {
-				line = append(line, rest...)
-			}
-		}
+		line, err := t.nextLine()
 		if text := strings.TrimSpace(string(line)); text != "" && found(strings.Split(text, ":")) {
 			return nil
 		}
@@ -190,4 +190,20 @@ func (t table) lines(found func(fields []string) bool) error {
 			return fmt.Errorf("read %s: %w", t.path, err)
 		}
 	}
+}
+
+// nextLine returns about maxLine bytes of the next line at most. The result is valid until the next call.
+func (t table) nextLine() ([]byte, error) {
+	line, err := t.in.ReadSlice('\n')
+	if err == bufio.ErrBufferFull {
+		line = slices.Clone(line)
+	}
+	for err == bufio.ErrBufferFull {
+		var more []byte
+		more, err = t.in.ReadSlice('\n')
+		if len(line) < maxLine {
+			line = append(line, more...)
+		}
+	}
+	return line, err
 }

@@ -103,6 +103,8 @@ type Plan struct {
 	// Nonce is a random secret with which ecs-init proves its identity to the agent. The Driver must pass it to
 	// ecs-init in the environment.
 	Nonce string
+	// Resumed is true if the image holds the saved files of a sandbox. These files must not prevent the start.
+	Resumed bool
 }
 
 // Plan makes the directory of a new container and hard-links ecs-init into it. Plan also removes the records of earlier
@@ -123,7 +125,7 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	if err != nil {
 		return Plan{}, errors.Join(fmt.Errorf("make the attempt's directory: %w", err), os.RemoveAll(path))
 	}
-	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
+	return Plan{AttemptID: t, Shape: s, Dir: Dir{path, path + recordEnd}, Nonce: rand.Text()}, nil
 }
 
 // assign gives a warm container to attempt t. It renames the container's record file so that the name contains t's ID.

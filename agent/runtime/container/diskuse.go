@@ -39,6 +39,19 @@ func DiskUse(ctx context.Context, dir string) (runtime.Written, error) {
 	return u.sum(), err
 }
 
+// OverlayUse returns what the changes in an overlay with the given upper and work directories occupy.
+func OverlayUse(ctx context.Context, upper, work string) (runtime.Written, error) {
+	var u diskUse
+	err := u.overlay(ctx, upper, work)
+	return u.sum(), err
+}
+
+// overlay counts the changes in an overlay. A changed file with hard links may have its only copy in the overlay's
+// index, which is in the work directory (see overlaymount.Index).
+func (u *diskUse) overlay(ctx context.Context, upper, work string) error {
+	return errors.Join(u.tree(ctx, upper, "."), u.tree(ctx, filepath.Join(work, "index"), "."))
+}
+
 // add counts a file. The size of a file with hard links is divided among its names.
 func (u *diskUse) add(st *unix.Stat_t) {
 	used := st.Blocks * blockSize

@@ -88,7 +88,7 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 	foreign = slices.Clone(generated)
 	for _, m := range f.mounts {
 		name := strings.TrimPrefix(m.Point, "/")
-		if top, _, _ := strings.Cut(name, "/"); name == "" || slices.Contains(generated, top) {
+		if name == "" || isGenerated(name) {
 			continue
 		}
 		// A writable mount that can't be inspected is treated as a volume. Saving it then reports the error, instead of

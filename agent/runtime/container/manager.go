@@ -82,7 +82,7 @@ func (m *Manager) Create(ctx context.Context, o runtime.StartRequest) (runtime.C
 	}
 	shape := o.Spec.Shape()
 	shape.Image = o.Image.ID
-	c, err := m.build(ctx, o.AttemptID, shape)
+	c, err := m.build(ctx, o.AttemptID, shape, o.Spec.Stored.Saved)
 	if err != nil {
 		return nil, err
 	}
@@ -90,12 +90,13 @@ func (m *Manager) Create(ctx context.Context, o runtime.StartRequest) (runtime.C
 	return c, nil
 }
 
-// build makes a container and its directory.
-func (m *Manager) build(ctx context.Context, t task.AttemptID, s task.Shape) (*container, error) {
+// build makes a container and its directory. Plan.Resumed explains the last parameter.
+func (m *Manager) build(ctx context.Context, t task.AttemptID, s task.Shape, resumed bool) (*container, error) {
 	plan, err := m.cfg.Dirs.Plan(t, s)
 	if err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
+	plan.Resumed = resumed
 	backend, err := m.cfg.Driver.Build(ctx, plan)
 	if err != nil {
 		m.cfg.StartFailed(err)

@@ -107,7 +107,7 @@ func (p *processes) written(ctx context.Context) (runtime.Written, error) {
 	for _, m := range files.mounts {
 		switch upper := m.Option("upperdir"); {
 		case m.Point == "/" && filepath.IsAbs(upper):
-			err = errors.Join(err, use.tree(ctx, upper, "."))
+			err = errors.Join(err, use.overlay(ctx, upper, m.Option("workdir")))
 		case m.Point == "/":
 			n, failed := p.backend.LayerSize(ctx, upper)
 			use.bytes, use.inodes, err = use.bytes+n.Bytes, use.inodes+float64(n.Inodes), errors.Join(err, failed)

@@ -76,7 +76,7 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 	request := &initwire.StartRequest{Argv: in.argv, Env: in.env, Workdir: in.workdir, User: in.user, RunLimit: o.Spec.Timeouts.Run,
 		StopSignal: int(stopSignal(o.Spec, image.StopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
 		Caps: caps, AllowSetuid: o.Spec.AllowSetuid, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
-		Unpack: o.Tar != ""}
+		Unpack: o.Tar != "", Resumed: o.Spec.Stored.Saved}
 	if o.Spec.Authority != "" {
 		request.Env, request.Bundles = withTrust(request.Env)
 	}

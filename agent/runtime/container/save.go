@@ -13,6 +13,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/fence"
+	"ecs/agent/runtime/overlaymount"
 	"ecs/agent/runtime/savewriter"
 	"ecs/internal/cgroup"
 	"ecs/internal/wait"
@@ -45,7 +46,12 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 			return err
 		}
 		origin, err = s.backend.Origin(ctx)
-		if origin.Included = files.upperDir() == ""; err != nil || origin.Included || origin.Layers != nil {
+		if err != nil {
+			return err
+		}
+		origin.Included = files.upperDir() == ""
+		origin.Config, err = files.withoutBrokenVolumes(origin.Config)
+		if err != nil || origin.Included || origin.Layers != nil {
 			return err
 		}
 		layers, err := s.backend.Layers(ctx, files.rootMount())
@@ -214,6 +220,11 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 			return from, fmt.Errorf("%w: its node's agent cannot read the engine's directory: %w", runtime.ErrCannotSave, err)
 		}
 		from.UserXattr = layers.UserXattr()
+		from.Links = savewriter.ImageLinks{
+			Layers:  layers.ImageDirs(),
+			Index:   overlaymount.IndexOf(files.rootMount(), layers.Base),
+			History: s.dir.history(),
+		}
 		// Changed files are recognized by their ctime. On a disk, a file's ctime is updated when a process begins to
 		// write to it through a memory mapping. On tmpfs that may not happen, so any file may have changed unnoticed.
 		if inMemory(upper) {

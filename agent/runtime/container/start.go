@@ -148,8 +148,8 @@ func (c *container) recordAndFence(ctx context.Context) error {
 }
 
 // checkAllowed checks that the program may still start, because starting the container may have taken a long time. It
-// then prepares the container: it provides the input files and ecs-helper, and starts the allowlist proxy. It also
-// resets the CPU weight, which was raised to speed up the container's start.
+// then prepares the container: it provides the input files and ecs-helper, restores hard links, and starts the
+// allowlist proxy. It also resets the CPU weight, which was raised to speed up the container's start.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -158,6 +158,11 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	}
 	if c.tar != "" {
 		if err := c.dir.giveTar(c.tar); err != nil {
+			return err
+		}
+	}
+	if c.idle {
+		if err := c.restoreLinks(ctx); err != nil {
 			return err
 		}
 	}

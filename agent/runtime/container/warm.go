@@ -58,7 +58,7 @@ func (m *Manager) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.Wa
 	b := &warmState{attemptID: task.AttemptID{Task: task.ID(warmPrefix + strings.ToLower(rand.Text()))},
 		owners: &m.owners, gone: make(chan struct{}), ended: make(chan struct{})}
 	m.owners.bind(b.attemptID, task.AttemptID{}) // so that Reap does not remove it
-	c, err := m.build(ctx, b.attemptID, p.Shape)
+	c, err := m.build(ctx, b.attemptID, p.Shape, false)
 	if err != nil {
 		b.disown()
 		return nil, err

@@ -118,6 +118,7 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		record.SharedReference, record.StopSignal = string(from.attemptID.Task), own.settings.StopSignal
 		image, err = own.pin(record.Direct, from.Image)
 	}
+	image.Resumed = p.Resumed
 	var made *oci.Container
 	if err == nil {
 		made, err = from.Create(record.Direct, image, oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce}, limitsOf(p.Shape, engine))
@@ -286,7 +287,7 @@ func (*backend) EndedWithEngine(context.Context, initwire.Exit) bool { return fa
 
 // LayerSize implements container.Backend.
 func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, error) {
-	return container.DiskUse(ctx, b.Container.UpperDir())
+	return container.OverlayUse(ctx, b.UpperDir(), b.WorkDir())
 }
 
 // Origin describes the image from which the container was started. If the agent has unpacked that image itself, Origin

@@ -138,6 +138,9 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 			return "", err
 		}
 	}
+	if p.Resumed {
+		config.WorkingDir = "/" // The sandbox's files might keep the engine from creating initwire.GVisorWorkdir.
+	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
 		// A reference container is a template. The containers that the agent starts without Docker use its image layers
@@ -151,7 +154,13 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 		// clear the cache too, but that event may arrive later.
 		d.images.lookups.forget()
 	}
-	return id, err
+	if err != nil || !p.Resumed {
+		return id, err
+	}
+	if err := d.engine.setAside(ctx, id, gvisor != ""); err != nil {
+		return "", errors.Join(err, d.engine.remove(ctx, id)) // If the removal fails, Reap repeats it.
+	}
+	return id, nil
 }
 
 // network returns the name of the Docker network to use for a task that wants the given kind of network.

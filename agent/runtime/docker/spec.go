@@ -22,7 +22,8 @@ import (
 
 // initEnv keeps an image's environment variables from affecting the container's PID 1, which is a Go program. Docker
 // removes each variable that is listed without "=". GOMAXPROCS=1 makes the Go runtime create fewer threads at startup.
-var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK"}
+// Without HOME, the OCI runtime would take that variable from the image's /etc/passwd, and fail if it is invalid there.
+var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK", "HOME=/"}
 
 // containerConfig returns the engine's configuration for the container's PID 1. It has no settings of the task's
 // program, because the agent sends those to PID 1 later.

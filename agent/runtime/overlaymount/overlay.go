@@ -44,7 +44,7 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			for dir := range strings.SplitSeq(mountinfo.Unescape(value), ":") {
 				l.Lower = append(l.Lower, strings.TrimPrefix(dir, l.Base+"/"))
 			}
-		case "index", "metacopy", "userxattr", "xino":
+		case "metacopy", "userxattr", "xino":
 			l.Options = append(l.Options, option)
 		}
 	}

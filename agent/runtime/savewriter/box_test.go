@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/mountinfo"
 	"ecs/agent/runtime/overlaymount"
 	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/proto/api"
@@ -53,7 +54,7 @@ type box struct {
 }
 
 const imageScript = `mkdir lower upper work root empty; cd lower; mkdir -p a/a a/b b/a/b c
-	for d in a a/a b b/a/b c; do echo $d >$d/c; ln -s c $d/d; done; ln a/a/c b/b`
+	for d in a a/a b b/a/b c; do echo $d >$d/c; ln -s c $d/d; done; ln a/a/c b/b; ln c/c a/b/a; ln c/c b/a/a`
 
 func newBox(t testing.TB, options string) *box {
 	if !unpack.Possible() {
@@ -75,6 +76,11 @@ func newBox(t testing.TB, options string) *box {
 		},
 		Open: func(ctx context.Context) (from Source, err error) {
 			from = Source{UserXattr: options == "userxattr", Writers: WritersAmong(ctx, []int{os.Getpid()})}
+			from.Links = ImageLinks{
+				Layers:  []string{b.dir + "/lower"},
+				Index:   overlaymount.IndexOf(mountinfo.Mount{Options: "workdir=work"}, b.dir),
+				History: b.files.History,
+			}
 			if from.Root, err = os.Open(b.root); err == nil && !b.whole {
 				from.Upper, err = os.Open(b.dir + "/upper")
 			}

@@ -3,6 +3,8 @@ package savewriter
 import (
 	"maps"
 	"slices"
+
+	"ecs/agent/runtime/overlaymount"
 )
 
 // delta holds the entries of a new image layer, by path. The layer contains the changes to a container's files since
@@ -82,7 +84,7 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 			// changed files. Such a file can be missing from the new listing and still exist, so look it up. An error
 			// is taken to mean that the file was deleted.
 			_ = finder.with(path, func(e *entry) error {
-				exists = e.isRegular() || e.isDir()
+				exists = e.isFile() || e.isDir()
 				return nil
 			})
 		}
@@ -94,7 +96,7 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 
 // addLinksAndParents adds the other names (hard links) of each file in the delta, because a hard link cannot point into
 // another layer. It also adds the parent directories of each entry, because a directory that the layer does not list
-// would lose its owner and mode.
+// would lose its owner and mode. A delta with hard links gets overlaymount.LinksMarker.
 func (d delta) addLinksAndParents(now listing) {
 	groups := map[uint64]bool{}
 	for _, r := range d {
@@ -107,6 +109,9 @@ func (d delta) addLinksAndParents(now listing) {
 			if groups[r.group] {
 				d[path] = r
 			}
+		}
+		if now.Files[overlaymount.LinksMarker].Kind == absent {
+			d[overlaymount.LinksMarker] = record{Kind: deleted}
 		}
 	}
 	for path := range d {

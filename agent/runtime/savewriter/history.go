@@ -103,6 +103,7 @@ func (h History) write(layers []string, x index) error {
 // prune deletes the history's index files, except those that describe the given layers.
 func (h History) prune(layers []string) {
 	names := h.names()
+	delete(names, linksName)
 	for i := range layers {
 		delete(names, indexName(layers[:i+1]))
 	}

@@ -13,7 +13,7 @@ const (
 	mapEntry = 100
 )
 
-// links remembers each regular file that has several names (hard links) until all its names have been seen.
+// links remembers each file that has several names (hard links) until all its names have been seen.
 type links struct {
 	open   map[inode]linkedFile
 	memory int
@@ -29,7 +29,7 @@ type linkedFile struct {
 // note records one name of a file. It returns the path under which the file was first seen, or "" if the file has not
 // been seen before.
 func (l *links) note(e *entry) (first string, err error) {
-	if !e.isRegular() || e.stat.Nlink < 2 {
+	if !e.isFile() || e.stat.Nlink < 2 {
 		return "", nil
 	}
 	f, known := l.open[e.inode()]
@@ -49,11 +49,17 @@ func (l *links) note(e *entry) (first string, err error) {
 	return f.first, nil
 }
 
-// incomplete reports whether some recorded file has hard links that have not been recorded yet.
-func (l *links) incomplete() bool { return len(l.open) > 0 }
+// incomplete returns the imageLink.Inode of each recorded file that has hard links that have not been recorded yet.
+func (l *links) incomplete() map[uint32]bool {
+	inodes := make(map[uint32]bool, len(l.open))
+	for inode := range l.open {
+		inodes[uint32(inode.number)] = true
+	}
+	return inodes
+}
 
 // lacksNames reports whether e is a file with several hard links, of which only some have been recorded so far.
-func (l *links) lacksNames(e *entry) bool { return e.isRegular() && l.open[e.inode()].unseen > 0 }
+func (l *links) lacksNames(e *entry) bool { return e.isFile() && l.open[e.inode()].unseen > 0 }
 
 func (l *links) charge(bytes int) error {
 	l.memory += bytes

@@ -151,8 +151,10 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 			r.holes = (e.stat.Size - r.Size) / max(1, int64(e.stat.Nlink))
 			if e.stat.Nlink > 1 {
 				r.Size /= int64(e.stat.Nlink)
-				r.group = hashOf(e.stat.Dev, e.stat.Ino)
 			}
+		}
+		if e.isFile() && e.stat.Nlink > 1 {
+			r.group = hashOf(e.stat.Dev, e.stat.Ino)
 		}
 		if isRecent(&e.stat, settled) {
 			r.Stamp = 0

@@ -65,10 +65,12 @@ func (b *box) mutate(r *rand.Rand) {
 }
 
 func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
-	for seed := range scale.Of(5, 300) {
+	for seed := range scale.Of(6, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(uint64(seed), 0))
-			b := newBox(t, []string{"redirect_dir=on", "redirect_dir=on,metacopy=on", "redirect_dir=off", "userxattr"}[seed%4])
+			options := []string{"redirect_dir=on,index=on", "redirect_dir=on,metacopy=on", "redirect_dir=off",
+				"userxattr", "redirect_dir=on", "redirect_dir=on,index=on"}
+			b := newBox(t, options[seed%len(options)])
 			b.whole = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {

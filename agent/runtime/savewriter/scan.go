@@ -24,16 +24,43 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 		}
 		return size.add(e, 0)
 	})
-	if err != nil || w.from.Upper == nil || !linked.incomplete() {
+	if err != nil || w.from.Upper == nil || len(w.from.Links.Layers) == 0 {
 		return false, err
 	}
-	// The changed files include only some of a file's hard links, so search the whole file system for the others. This
-	// is rare. It happens if the container has renamed a directory of the image. The files in that directory then count
-	// as changed, but their hard links in other directories do not.
-	return true, w.walk(ctx, nil, func(e *entry) error {
-		if !linked.lacksNames(e) {
+	return includeOtherNames(ctx, w, &linked)
+}
+
+// includeOtherNames makes w include the names that changed files have in the container's image, and reports whether
+// there are any. linked holds the files that w has visited. A name is missing from the upper directory in two cases:
+//
+//   - The container has changed the file through another name. It may have deleted that name since.
+//   - The container has renamed a directory of the image. The files in that directory then count as changed, but their
+//     hard links in other directories do not.
+func includeOtherNames(ctx context.Context, w *walker, linked *links) (included bool, err error) {
+	changed, err := w.from.Links.changed(ctx, linked)
+	incomplete := linked.incomplete()
+	if err != nil || len(changed)+len(incomplete) == 0 {
+		return false, err
+	}
+	finder := finder{root: w.from.Root}
+	defer finder.close()
+	err = w.from.Links.each(ctx, func(link imageLink) error {
+		if !changed[link.Handle] && !incomplete[link.Inode] {
 			return nil
 		}
-		return linked.charge(w.include(e.path))
+		err := finder.with(link.Path, func(e *entry) error {
+			// By now, the path may belong to another file.
+			isChanged := changed[link.Handle] && uint32(e.stat.Ino) == link.Inode
+			if !isChanged && !linked.lacksNames(e) {
+				return nil
+			}
+			included = true
+			return linked.charge(w.include(e.path))
+		})
+		if isMissing(err) {
+			return nil
+		}
+		return err
 	})
+	return included, err
 }

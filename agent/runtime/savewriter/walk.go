@@ -53,6 +53,11 @@ func (e *entry) isRegular() bool { return e.kind() == unix.S_IFREG }
 func (e *entry) isDir() bool     { return e.kind() == unix.S_IFDIR }
 func (e *entry) inode() inode    { return inode{e.stat.Dev, e.stat.Ino} }
 
+// isFile reports whether e is a regular file, a symbolic link or a named pipe. Only these and directories are saved.
+func (e *entry) isFile() bool {
+	return e.isRegular() || e.kind() == unix.S_IFLNK || e.kind() == unix.S_IFIFO
+}
+
 // walker visits the files of a container that belong in a saved layer.
 type walker struct {
 	from          Source
@@ -193,13 +198,17 @@ func (w *walker) children(ctx context.Context, d directory, names []string) erro
 	for _, name := range names {
 		*e = entry{path: join(d.path, name)}
 		err := w.child(ctx, d, name, e)
-		vanished := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
-		canSkip := w.changing && vanished
+		canSkip := w.changing && isMissing(err)
 		if err != nil && !canSkip {
 			return err
 		}
 	}
 	return nil
+}
+
+// isMissing reports whether an error means that a path leads to no file, if symbolic links are not followed.
+func isMissing(err error) bool {
+	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
 }
 
 func (w *walker) child(ctx context.Context, d directory, name string, e *entry) (err error) {
@@ -226,7 +235,7 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 		return unreadable(e.path, err)
 	case e.isDir():
 		return w.descend(ctx, d, e)
-	case e.isRegular(), e.kind() == unix.S_IFLNK, e.kind() == unix.S_IFIFO:
+	case e.isFile():
 		return w.visit(e)
 	case d.depth == 0 || w.attribute(d.upper, "origin"):
 		// The file is a socket or a device, and those are not saved. It may have replaced a file of the image, so a

@@ -64,6 +64,8 @@ type Source struct {
 	// Upper is the directory in which the overlay mounted at Root stores the container's changes. If Upper is nil, the
 	// layer contains all files below Root.
 	Upper *os.File
+	// Links finds the hard links of the image below Upper.
+	Links ImageLinks
 	// Unpacked optionally lists the directories of unpacked image layers, top layer first. If it is set, Write merges
 	// these layers into one layer and does not read Root. The merged layer must be able to replace them, so it keeps
 	// their whiteouts (markers of deleted files), device files and ACLs. If Unpacked has several entries, Below must

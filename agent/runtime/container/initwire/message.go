@@ -162,6 +162,9 @@ type StartRequest struct {
 	AllowSetuid bool
 	// Anywhere starts ecs-helper as root, so that it can act as User with access to all files. Only PID 1 sets it.
 	Anywhere bool
+	// Resumed means that the container has the saved files of an idle task. It then starts even if User or Workdir is
+	// unusable, and Workdir is not created.
+	Resumed bool
 	// Unpack means that the tar at Dir/Tar has files for the program. They are created before Files.
 	Unpack bool
 	// Directories are created for the program's user after Files, unless something exists at their paths.

@@ -25,7 +25,9 @@ func (o StartRequest) append(b []byte) []byte {
 	}
 	b = putInt(putInt(b, int64(o.RunLimit)), int64(o.Lease))
 	b = putInt(putInt(putInt(b, int64(o.OOMScoreAdj)), int64(o.Caps)), int64(o.Umask))
-	b = putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack, o.Helper != nil, len(o.Directories) > 0, o.AllowSetuid, o.Anywhere, len(o.Bundles) > 0)
+	b = putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace))
+	b = putBools(b, o.Unpack, o.Helper != nil, len(o.Directories) > 0, o.AllowSetuid, o.Anywhere, len(o.Bundles) > 0,
+		o.Resumed)
 	if h := o.Helper; h != nil {
 		b = putInt(putBytes(putBools(b, h.Idle), h.Nonce), h.Output)
 	}
@@ -61,7 +63,8 @@ func (d *decoder) startRequest() StartRequest {
 	}
 	o.StopSignal, o.Grace = int(d.int()), d.duration()
 	var helper, directories, bundles bool
-	if d.bools(&o.Unpack, &helper, &directories, &o.AllowSetuid, &o.Anywhere, &bundles); helper {
+	d.bools(&o.Unpack, &helper, &directories, &o.AllowSetuid, &o.Anywhere, &bundles, &o.Resumed)
+	if helper {
 		o.Helper = new(Helper)
 		d.bools(&o.Helper.Idle)
 		o.Helper.Nonce, o.Helper.Output = d.string(), d.offset()

@@ -24,7 +24,7 @@ func everyMessage() []Message {
 		Resume{1, 2}, Ack{3, 4}, Lease{time.Minute}, StdinClose{}, Resize{24, 80}, Signal{15}, Kill{}, Done{},
 		StartRequest{},
 		StartRequest{Unpack: true, Helper: &Helper{Idle: true, Nonce: "n", Output: 1 << 20}},
-		StartRequest{Directories: []string{"/out"}, Bundles: []string{"/ca.pem"}},
+		StartRequest{Directories: []string{"/out"}, Bundles: []string{"/ca.pem"}, Resumed: true},
 		StartRequest{Directories: []string{"/out", "/a/b"}, Helper: &Helper{Nonce: "n"}},
 		StartRequest{Argv: []string{"sh", "-c", ""}, Env: []string{"A=b"}, Workdir: "/w", User: "u:g", Groups: []string{"1"},
 			TTY: &Size{1, 2}, Stdin: StdinStream, Input: []byte("in"),

@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/overlaymount"
 	"ecs/internal/task"
 )
 
@@ -81,13 +80,10 @@ func (s *stream) Close() error {
 func (c *Container) openDir(name string) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// c.root is nil if the container was started before the agent restarted. Its root file system must then be mounted
-	// again.
+	// c.root is nil if the container was started before the agent restarted.
 	if c.root == nil {
-		l, err := c.Layers()
-		if err == nil {
-			err = overlaymount.Isolated(func() (err error) { c.root, err = mount(l, c.dir, false); return err })
-		}
+		var err error
+		c.root, err = c.reopenRoot()
 		if err != nil {
 			// The error is formatted with %v, so that the caller can't mistake an ENOENT in it for a missing path in
 			// the container.

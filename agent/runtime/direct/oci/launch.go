@@ -96,7 +96,7 @@ func (c *Container) prepare(forCrun bool) error {
 	if err != nil {
 		return err
 	}
-	root, err := mount(c.image.Layers, c.dir, true)
+	root, err := mount(c.image.Layers, c.dir)
 	if err != nil {
 		return err
 	}
@@ -110,6 +110,9 @@ func (c *Container) prepare(forCrun bool) error {
 	}
 	if err != nil {
 		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
+	}
+	if c.image.Resumed { // It has its volumes already, unless it has deleted or replaced them.
+		return setAside(c.path(rootDir))
 	}
 	return c.image.makeVolumes(c.path(rootDir))
 }

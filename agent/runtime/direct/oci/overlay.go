@@ -2,13 +2,17 @@ package oci
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	securejoin "github.com/cyphar/filepath-securejoin"
+	"golang.org/x/sys/unix"
 
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/overlaymount"
 )
 
@@ -25,20 +29,60 @@ const (
 type Image struct {
 	Layers  overlaymount.Layers
 	Volumes []string // Volumes lists the image's VOLUME paths. They are created as directories, not mounted.
+	// Resumed is true if the image holds the saved files of a sandbox, which may have deleted or replaced any of them.
+	Resumed bool
 }
 
+// busyWithin is how long mount retries while Linux reports that a directory is in use.
+const busyWithin = 2 * time.Second
+
 // mount mounts and opens the root file system of the container whose directory is dir. It must be called in
-// overlaymount.Isolated, which gives the thread its own mount namespace.
-func mount(l overlaymount.Layers, dir string, writable bool) (*os.File, error) {
-	root, upper, lower := filepath.Join(dir, rootDir), filepath.Join(dir, upperDir), strings.Join(l.Lower, ":")
-	options := []string{"lowerdir=" + upper + ":" + lower}
-	if writable {
-		// Without the mount option "volatile", each removal of a container would sync the whole underlying file system.
-		// With it, a crash of the machine can lose the container's writes. That is harmless, because no container
-		// survives such a crash. See "Volatile mount" in Linux's Documentation/filesystems/overlayfs.rst.
-		options = []string{"lowerdir=" + lower, "upperdir=" + upper, "workdir=" + filepath.Join(dir, workDir), "volatile"}
+// overlaymount.Isolated, which gives the thread its own mount namespace. The options are explained in Linux's
+// Documentation/filesystems/overlayfs.rst.
+func mount(l overlaymount.Layers, dir string) (*os.File, error) {
+	options := []string{
+		"lowerdir=" + strings.Join(l.Lower, ":"),
+		"upperdir=" + filepath.Join(dir, upperDir),
+		"workdir=" + filepath.Join(dir, workDir),
+		// Without this option, each removal of a container would sync the whole underlying file system. With it, a
+		// crash of the machine can lose the container's writes. That is harmless, because no container survives it.
+		"volatile",
+		// This option keeps the image's hard links intact. After a resume, all of a sandbox's files are in its image.
+		"index=on",
 	}
-	return l.Mount(root, options...)
+	// With an index, Linux refuses a directory that is the upper directory of another overlay. Docker Engine writes
+	// layers through such overlays, and one of them can linger for a moment in another thread's mount namespace.
+	for began := time.Now(); ; time.Sleep(busyWithin / 100) {
+		root, err := l.Mount(filepath.Join(dir, rootDir), options...)
+		if !errors.Is(err, unix.EBUSY) || time.Since(began) > busyWithin {
+			return root, err
+		}
+	}
+}
+
+// reopenRoot opens the root file system of a container that an earlier process of the agent has started. It must be
+// called with c.mu held. A read-only overlay of the same directories would not do, because it ignores the index.
+func (c *Container) reopenRoot() (root *os.File, err error) {
+	if c.init != nil {
+		root, err = c.init.openRoot()
+		if !errors.Is(err, unix.ESRCH) {
+			return root, err
+		}
+	}
+	// The first mount has ended with the container's processes.
+	l, err := c.Layers()
+	if err != nil {
+		return nil, err
+	}
+	// Linux refuses to reuse the directories of a volatile overlay until this marker is removed.
+	if err := os.RemoveAll(filepath.Join(c.WorkDir(), "work/incompat/volatile")); err != nil {
+		return nil, err
+	}
+	err = overlaymount.Isolated(func() (err error) {
+		root, err = mount(l, c.dir)
+		return err
+	})
+	return root, err
 }
 
 // Layers returns the layers of the container's image.
@@ -73,5 +117,27 @@ func (i Image) makeVolumes(root string) error {
 	return nil
 }
 
+// setAside moves those of initwire.AccountFiles below root that could prevent the container's start to initwire.Aside.
+// It needs no protection from symbolic links, because the top layer of every image makes /etc a directory.
+func setAside(root string) error {
+	for _, name := range initwire.AccountFiles {
+		info, err := os.Lstat(root + name)
+		if err != nil || initwire.IsPlainAccountFile(info.Mode(), info.Size()) {
+			continue
+		}
+		// The sandbox may have put something in the way.
+		if err := os.RemoveAll(root + initwire.Aside(name)); err != nil {
+			return err
+		}
+		if err := os.Rename(root+name, root+initwire.Aside(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // UpperDir returns the directory with the files that the container has changed.
 func (c *Container) UpperDir() string { return c.path(upperDir) }
+
+// WorkDir returns the work directory of the container's overlay.
+func (c *Container) WorkDir() string { return c.path(workDir) }

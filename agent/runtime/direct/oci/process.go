@@ -2,12 +2,15 @@ package oci
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/overlaymount"
 )
 
 // Unknown is the exit code of a process that is no child of this one.
@@ -100,6 +103,27 @@ func childrenAmong(pids []int) (children []*process) {
 		}
 	}
 	return children
+}
+
+// openRoot opens the file system that the process has as its root, without the mounts below it. The error wraps ESRCH
+// if the process has ended.
+func (p *process) openRoot() (root *os.File, err error) {
+	raw, err := p.file.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	err = overlaymount.Isolated(func() (err error) {
+		closed := raw.Control(func(fd uintptr) { err = unix.Setns(int(fd), unix.CLONE_NEWNS) })
+		if err = errors.Join(closed, err); err != nil {
+			return err
+		}
+		fd, err := unix.OpenTree(unix.AT_FDCWD, "/", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+		if err == nil {
+			root = os.NewFile(uintptr(fd), "/")
+		}
+		return err
+	})
+	return root, err
 }
 
 func (p *process) wait(ctx context.Context) (int, error) {

@@ -1,0 +1,53 @@
+package container
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	securejoin "github.com/cyphar/filepath-securejoin"
+)
+
+// withoutBrokenVolumes returns the configuration of the container's image, as JSON, without the volumes whose paths no
+// longer lead to a directory. Docker Engine could not start an image of the container's files with such a volume.
+func (f fileSystem) withoutBrokenVolumes(config []byte) ([]byte, error) {
+	var settings map[string]json.RawMessage
+	var volumes map[string]json.RawMessage
+	if json.Unmarshal(config, &settings) != nil || json.Unmarshal(settings["Volumes"], &volumes) != nil {
+		return config, nil // The image has no volumes.
+	}
+	before := len(volumes)
+	maps.DeleteFunc(volumes, func(name string, _ json.RawMessage) bool { return !f.canMountAt(name) })
+	if len(volumes) == before {
+		return config, nil
+	}
+	var err error
+	settings["Volumes"], err = json.Marshal(volumes)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(settings)
+}
+
+// canMountAt reports whether a volume could be mounted at a path in a new container with the same files.
+func (f fileSystem) canMountAt(name string) bool {
+	if isGenerated(name) {
+		return true // The container's own files play no part.
+	}
+	root := f.path("root")
+	resolved, err := securejoin.SecureJoin(root, name)
+	if err != nil || resolved == root || isGenerated(strings.TrimPrefix(resolved, root)) {
+		return false
+	}
+	info, err := os.Lstat(resolved)
+	return err == nil && info.IsDir()
+}
+
+// isGenerated reports whether a path lies in a top-level directory that is created anew for every container.
+func isGenerated(name string) bool {
+	top, _, _ := strings.Cut(path.Join("/", name)[1:], "/")
+	return slices.Contains(generated, top)
+}
