@@ -18,8 +18,19 @@ const ListTree = "prog tree"
 
 // MutateTree returns a shell command for Tree that changes files at random. Like ListTree, it needs task.Spec.DefaultCaps.
 func MutateTree(seed, changes int) string {
-	return fmt.Sprintf("prog mutate %d %d /work /tmp /srv/volume /var/new/volume", seed, changes)
+	return fmt.Sprintf("prog mutate %d %d %s", seed, changes, mutated)
 }
+
+// TraceTree is like MutateTree, but the command prints the result of each operation, and then all files with their
+// hard links. It renames no directory if the variable KEEP_DIRECTORIES is set.
+func TraceTree(seed, changes int) string {
+	// A socket is not saved, so it would make the operations after a resume differ.
+	return fmt.Sprintf("prog trace %d %d %s && find %[3]s -type s -exec rm {} + && %s && prog inodes %[3]s",
+		seed, changes, mutated, ListTree)
+}
+
+// mutated lists the directories in which MutateTree changes files.
+const mutated = "/work /tmp /srv/volume /var/new/volume"
 
 // EnsureTree builds the image Tree if it is missing or outdated.
 func EnsureTree(ctx context.Context, c *client.Client) error {

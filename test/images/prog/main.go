@@ -95,7 +95,9 @@ var many = map[string]func([]string) error{
 	"orphan":  orphan,
 	"capable": capable,
 	"mutate":  mutate,
+	"trace":   trace,
 	"tree":    tree,
+	"inodes":  inodes,
 	"pwd": func([]string) error {
 		dir, err := os.Getwd()
 		if err != nil {

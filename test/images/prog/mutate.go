@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -21,20 +23,29 @@ const (
 	deepest = 1000
 	// leftAlone is the owner of files that are not changed again.
 	leftAlone = 7
+	// keepDirectories is a variable. If it is set, no directory is renamed.
+	keepDirectories = "KEEP_DIRECTORIES"
 )
 
 // names are few, so that deleted ones come back.
 var names = []string{"a", "b", "c", "d", "e", ".hidden", "with space", "line\nbreak", "ünï", "\xff\xfe", strings.Repeat("long", 30)}
 
 // mutate SEED COUNT DIR... makes that many random changes below the directories. It needs Docker's default capabilities.
-func mutate(args []string) error {
+func mutate(args []string) error { return change(args, io.Discard) }
+
+// trace is like mutate, but prints the result of each try.
+func trace(args []string) error {
+	out := bufio.NewWriter(os.Stdout)
+	return errors.Join(change(args, out), out.Flush())
+}
+
+func change(args []string, results io.Writer) error {
 	var seed, count uint64
 	if _, err := fmt.Sscan(strings.Join(args, " "), &seed, &count, new(string)); err != nil {
 		return err
 	}
 	m := mutator{Rand: rand.New(rand.NewPCG(seed, 0)), roots: args[2:]}
-	_, err := os.Stat("/proc/sentry-meminfo")
-	m.inGVisor = err == nil
+	m.inGVisor = inGVisor()
 	changes := m.changes()
 	var last error
 	// Many choices make no sense, such as a hard link into a volume, and the kernel refuses them.
@@ -47,11 +58,19 @@ func mutate(args []string) error {
 				return err
 			}
 		}
-		if last = changes[m.IntN(len(changes))](); last == nil {
+		chosen := m.IntN(len(changes))
+		last = changes[chosen]()
+		fmt.Fprintf(results, "%d: %q\n", chosen, fmt.Sprint(last))
+		if last == nil {
 			count--
 		}
 	}
 	return nil
+}
+
+func inGVisor() bool {
+	_, err := os.Stat("/proc/sentry-meminfo")
+	return err == nil
 }
 
 type mutator struct {
@@ -133,13 +152,25 @@ func (m *mutator) write(path string, flags int) error {
 }
 
 func (m *mutator) link() error {
-	file := m.file()
+	file := m.one(m.found[0], m.found[fs.ModeSymlink], m.found[fs.ModeNamedPipe])
 	if m.inGVisor { // it would show a later change under only one of the names
 		if err := os.Lchown(file, leftAlone, -1); err != nil {
 			return err
 		}
 	}
 	return os.Link(file, m.place())
+}
+
+func (m *mutator) rename(path string) error {
+	info, err := os.Lstat(path)
+	if err == nil && info.IsDir() && os.Getenv(keepDirectories) != "" {
+		return errors.ErrUnsupported
+	}
+	return os.Rename(path, m.place())
+}
+
+func (m *mutator) setTime(path string) error {
+	return os.Chtimes(path, time.Now(), time.Unix(0, m.Int64N(chosenTimes)))
 }
 
 func (m *mutator) changes() []func() error {
@@ -149,15 +180,16 @@ func (m *mutator) changes() []func() error {
 		func() error { return m.write(m.file(), 0) },
 		func() error { return os.Truncate(m.file(), m.Int64N(3)) },
 		func() error { return os.Remove(m.anything()) },
-		func() error { return os.Rename(m.anything(), m.place()) },
-		func() error { return os.Rename(m.dir(), m.place()) },
+		func() error { return m.rename(m.anything()) },
+		func() error { return m.rename(m.dir()) },
 		func() error {
 			return os.Symlink(m.one([]string{"/", "/etc/passwd", "../../../..", "missing", m.anything()}), m.place())
 		},
 		func() error { return os.Lchown(m.anything(), m.IntN(3)*1000, m.IntN(3)*100) },
 		func() error { return syscall.Chmod(m.file(), m.Uint32N(0o10000)) },
 		func() error { return syscall.Chmod(m.dir(), m.Uint32N(0o10000)) },
-		func() error { return os.Chtimes(m.file(), time.Now(), time.Unix(0, m.Int64N(chosenTimes))) },
+		func() error { return m.setTime(m.file()) },
+		func() error { return m.setTime(m.dir()) },
 		func() error { return syscall.Setxattr(m.file(), capabilityXattr, fileCapability(m.IntN(31)), 0) },
 		func() error { return syscall.Setxattr(m.file(), userXattr, fmt.Append(nil, m.Uint32()), 0) },
 		func() error { return syscall.Mknod(m.place(), syscall.S_IFSOCK|0o644, 0) },

@@ -65,3 +65,35 @@ func describe(path string, first map[[2]uint64]string) (string, error) {
 	content, err := os.ReadFile(path)
 	return fmt.Sprintf("%s %d bytes, %08x\n", line, len(content), crc32.ChecksumIEEE(content)), err
 }
+
+// inodes DIR... prints what tree leaves out about the files below the directories: the number of names of each file,
+// the first of them, whether the file is sparse, and the times that mutate has given to directories.
+func inodes(roots []string) (err error) {
+	out, first := bufio.NewWriter(os.Stdout), map[[2]uint64]string{}
+	visit := func(path string, d fs.DirEntry, err error) error {
+		var st syscall.Stat_t
+		if err = errors.Join(err, syscall.Lstat(path, &st)); err != nil || d.Type() == fs.ModeSocket {
+			return err
+		}
+		if d.IsDir() {
+			if !slices.Contains(roots, path) && st.Mtim.Nano() < chosenTimes {
+				fmt.Fprintf(out, "%q time=%d\n", path, st.Mtim.Nano())
+			}
+			return nil
+		}
+		inode := [2]uint64{st.Dev, st.Ino}
+		if first[inode] == "" {
+			first[inode] = path
+		}
+		if inGVisor() {
+			st.Nlink = 0 // gVisor goes on counting a name that was deleted.
+		}
+		mostlyHoles := st.Size > 256<<10 && st.Blocks*512 < st.Size/2
+		fmt.Fprintf(out, "%q is %q, names=%d, holes=%t\n", path, first[inode], st.Nlink, mostlyHoles)
+		return nil
+	}
+	for _, root := range roots {
+		err = errors.Join(err, filepath.WalkDir(root, visit))
+	}
+	return errors.Join(err, out.Flush())
+}
