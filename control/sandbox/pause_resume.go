@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ecs/control/sandbox/pause"
@@ -38,18 +39,30 @@ func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error)
 // paused as soon as the machine responds, or else goes back to that save. TellRollback reports any loss later.
 func (l *Lifecycle) Keep(ctx context.Context, t *task.Task) (*task.Task, error) {
 	paused, err := l.pause(ctx, t)
-	now := l.State.Snapshot().Task(t.ID)
-	if err == nil || now == nil || now.Ending() {
-		return paused, err
+	if err == nil {
+		return paused, nil
 	}
-	silent := errors.Is(err, &api.Problem{Code: api.CodeUnreachable}) || errors.Is(err, pause.ErrUnreported)
-	if silent && l.keepLastSave(ctx, now, true) == nil {
-		return l.known(t.ID)
-	}
-	if now, _ = l.known(t.ID); now != nil && now.PausedByRollback() { // The lease has ended during the pause.
+	now, ended := l.known(t.ID)
+	switch {
+	case ended != nil:
+		return nil, err
+	case atRest(now): // The container was lost during the pause.
 		return l.pause(ctx, now)
+	case !isMachineFault(err):
+		return nil, err
 	}
-	return nil, err
+	if failed := l.keepLastSave(ctx, now, true); failed != nil {
+		return nil, err
+	}
+	return l.known(t.ID)
+}
+
+// isMachineFault reports whether the pause of an unfinished sandbox has failed because its machine does not respond,
+// has not started the container yet, or is shutting down.
+func isMachineFault(err error) bool {
+	codes := []api.Code{api.CodeUnreachable, api.CodeNotReady, api.CodeNotRunning}
+	p, ok := errors.AsType[*api.Problem](err)
+	return ok && slices.Contains(codes, p.Code) || errors.Is(err, pause.ErrUnreported)
 }
 
 // keepLastSave proposes state.KeepLastSave, and fails if the sandbox has no container or no save.
@@ -111,10 +124,8 @@ func (l *Lifecycle) Move(ctx context.Context, t *task.Task) (*task.Task, error) 
 
 func (l *Lifecycle) suspend(ctx context.Context, t *task.Task, cause task.PauseCause) error {
 	_, err := l.whileRunning(ctx, t, func(t *task.Task) error {
-		return l.dialer.UntilLost(ctx, t, func(ctx context.Context) error {
-			_, err := l.pauses.Pause(ctx, t, cause)
-			return err
-		})
+		_, err := l.pauses.Pause(ctx, t, cause)
+		return err
 	})
 	return err
 }

@@ -99,10 +99,30 @@ func TestAPauseIsCompletedWhenItsMachineReturns(t *testing.T) {
 		c.wantE2B(http.StatusCreated, resumed, "connect")
 		c.Net.HealAll()
 		time.Sleep(2 * time.Minute)
-		if got := c.get(paused.ID()); got.Paused == nil || got.Paused.Cause != api.PauseRequested || got.Rollback != nil {
+		got := c.get(paused.ID())
+		if got.Paused == nil || got.Paused.Cause != api.PauseRequested || got.Rollback != nil {
 			c.T.Errorf("got %+v", got)
 		}
 		c.wantUndisturbed("after the resume", resumed)
 		c.must(errors.Join(paused.Close(c.T.Context()), resumed.Close(c.T.Context())))
+	})
+}
+
+func TestAPauseKeepsASandboxThatWasResumedOnASilentMachine(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		ctx := c.T.Context()
+		box := c.idleBox(api.TaskRequest{})
+		c.wantE2B(http.StatusNoContent, box, "pause")
+		c.Net.Isolate(string(c.Agents[0].ID()))
+		_, err := c.Client.Do(ctx, c.Leader(), http.MethodPost, "/v2/tasks/"+box.ID()+"/resume", "", nil, nil)
+		c.must(err)
+		c.Until(time.Second, "the placement", func() bool { return c.get(box.ID()).State == api.StateAssigned })
+		c.wantE2B(http.StatusNoContent, box, "pause")
+		time.Sleep(10 * time.Minute)
+		if got := c.get(box.ID()); got.Paused == nil || got.Paused.Cause != api.PauseRequested {
+			c.T.Errorf("got %+v", got)
+		}
+		c.Net.HealAll()
+		c.must(box.Close(ctx))
 	})
 }

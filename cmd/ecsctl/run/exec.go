@@ -102,8 +102,8 @@ func (o *execOptions) run(ctx context.Context, e *cli.Env, args []string) error 
 	if err := o.complete(e, args); err != nil {
 		return err
 	}
-	client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting), api.WithImageProgress(e.Console.ShowImage),
-		api.WithWarnings(e.Console.SayWarning))
+	client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting),
+		api.WithImageProgress(e.Console.ShowImage), api.WithWarnings(e.Console.SayWarning))
 	if err != nil {
 		return err
 	}

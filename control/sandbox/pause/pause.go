@@ -34,7 +34,8 @@ const (
 )
 
 // ErrUnreported means that a pause has saved the files, but may not have ended the processes.
-var ErrUnreported = &task.Error{Code: task.CodeUnknown, Message: "the files of the sandbox are saved, but its machine has not confirmed the end of its processes; repeat the request"}
+var ErrUnreported = &task.Error{Code: task.CodeUnknown, Message: "the files of the sandbox are saved, " +
+	"but its machine has not confirmed the end of its processes; repeat the request"}
 
 // Agents freezes sandboxes; see relay.Saves.
 type Agents interface {

@@ -54,7 +54,8 @@ func (s *Service) trySave(ctx context.Context, t *task.Task, steps saveSteps) er
 	if err != nil {
 		return err
 	}
-	note := state.NoteSaved{AttemptID: t.Live().AttemptID(t.ID), Digest: image.Digest, Freeze: changes.Freeze(), At: began}
+	note := state.NoteSaved{AttemptID: t.Live().AttemptID(t.ID), Digest: image.Digest,
+		Freeze: changes.Freeze(), At: began}
 	err = steps.keep(files{image: image, note: note})
 	thaw()
 	s.Committer.Images.DropUnused(ctx, t.Owner, image.Digest)

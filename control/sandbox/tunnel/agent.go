@@ -3,12 +3,10 @@ package tunnel
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"ecs/control/view"
 	"ecs/internal/task"
-	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -23,30 +21,6 @@ func (s *Dialer) AwaitStart(ctx context.Context, t *task.Task) (*task.Task, erro
 		}
 	}
 	return t, Problem(err)
-}
-
-// lostEvery is how often UntilLost looks at the task's machine.
-const lostEvery = 250 * time.Millisecond
-
-// UntilLost makes a call to the agent of a task's live attempt, and gives it up with the error of MachineLost. A
-// connection to a machine that has vanished may otherwise stay open for minutes.
-func (s *Dialer) UntilLost(ctx context.Context, t *task.Task, call func(context.Context) error) error {
-	calling, giveUp := context.WithCancel(ctx)
-	var lost error
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		defer giveUp()
-		for lost == nil && wait.Sleep(calling, lostEvery) == nil {
-			lost = s.MachineLost(t)
-		}
-	})
-	err := call(calling)
-	giveUp()
-	watching.Wait()
-	if err != nil && lost != nil {
-		return lost
-	}
-	return err
 }
 
 // Broken returns the problem for a call to a task's agent whose connection has failed.

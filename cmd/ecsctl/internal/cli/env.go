@@ -45,8 +45,8 @@ func (v Vars) Pick(flag, name, otherwise string) string {
 // that should come before connecting belong in the command's PreRunE.
 func Call(e *Env, c *cobra.Command, do func(ctx context.Context, client *api.Client, args []string) error) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting), api.WithImageProgress(e.Console.ShowImage),
-			api.WithWarnings(e.Console.SayWarning),
+		client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting),
+			api.WithImageProgress(e.Console.ShowImage), api.WithWarnings(e.Console.SayWarning),
 			api.WithNotice(e.Console.SayOnce))
 		if err != nil {
 			return err

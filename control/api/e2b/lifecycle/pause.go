@@ -48,6 +48,7 @@ func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
 	return h.connectTo(w, r, t, timeout)
 }
 
+// connectTo serves connect once the request is parsed and the sandbox is found.
 func (h *Resource) connectTo(w http.ResponseWriter, r *route.Request, t *task.Task, timeout time.Duration) (err error) {
 	status := http.StatusOK
 	if t.PauseWanted { // The caller takes the sandbox for paused, and a resume cancels the wanted pause.
