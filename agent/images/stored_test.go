@@ -36,6 +36,10 @@ type storedBench struct {
 	stop  func()
 	owner string // owner is the team or API key on whose behalf the test requests images.
 
+	// holes holds the size of the holes of some layers in bytes. config is the configuration of every image.
+	holes  map[string]int64
+	config []byte
+
 	// onLoad replaces the method load, if it is set.
 	onLoad func(context.Context, io.Reader) error
 
@@ -113,11 +117,13 @@ func (b *storedBench) restart() {
 }
 
 func (b *storedBench) Manifest(_ context.Context, key string) (*ecsv1.ImageManifest, error) {
-	m := new(ecsv1.ImageManifest)
+	m := &ecsv1.ImageManifest{Config: b.config}
 	for id := range strings.SplitSeq(key, "") {
 		// The layers are too large to be downloaded in parallel.
 		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id,
 			Bytes: int64(len(largeLayer)), Unpacked: 1 << 30})
+		m.Layers[len(m.Layers)-1].Holes = b.holes[id]
+		m.Layers[len(m.Layers)-1].Unpacked += b.holes[id]
 	}
 	return m, nil
 }
@@ -363,5 +369,16 @@ func TestAbandonedDownloadsDoNotDelayTheOwnersNextTask(t *testing.T) {
 			b.t.Errorf("got %v after %s, want the image after the second that its layer takes", err, time.Since(began))
 		}
 		b.after(time.Minute, "abcdef r") // Only the newer one of the abandoned downloads had to give way.
+	})
+}
+
+func TestAnEngineWhoseLayersCannotBeFoundGetsTheRealLayer(t *testing.T) {
+	dirs := t.TempDir() + "/*"
+	withStored(t, func(b *storedBench) {
+		b.Settings.LayerDirs = dirs
+		b.holes = map[string]int64{"h": 1 << 20}
+		b.config = []byte("{}")
+		b.want("h", "h")
+		b.after(0, "h")
 	})
 }

@@ -65,7 +65,8 @@ func fromBlob(b *Blob) *ecsv1.Blob {
 func toBlob(m *ecsv1.Blob) *Blob {
 	return &Blob{ID: m.GetId(), Owner: m.GetOwner(), Digest: m.GetDigest(), Bytes: m.GetBytes(), ChangedAt: wire.ToTime(m.GetChangedAt()), Lost: m.GetLost(),
 		Unpacked: m.GetUnpacked(), DiffID: m.GetDiffId(), StoredDigest: m.GetStoredDigest(), TarBytes: m.GetTarBytes(), Changes: m.GetChanges(),
-		Layers: m.GetLayers(), Platform: m.GetPlatform(), added: m.GetAdded(), Holes: m.GetHoles(), NeedsHoles: m.GetNeedsHoles()}
+		Layers: m.GetLayers(), Platform: m.GetPlatform(), added: m.GetAdded(),
+		Holes: m.GetHoles(), NeedsHoles: m.GetNeedsHoles()}
 }
 
 func fromImageName(n *ImageName) *ecsv1.ImageName {

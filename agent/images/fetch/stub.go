@@ -20,11 +20,12 @@ var errNoStubDir = errors.New("the directory of a loaded layer was not found")
 //
 // Docker Engine fills the holes of sparse files when it unpacks a layer, so a hole of 40 GiB would take 40 GiB. The
 // agent therefore lets the engine create the layer's directory from a stub, and then unpacks the real layer into that
-// directory. No container uses the directory meanwhile: each stub is unique, and the Catalog hides the image until it is
-// complete.
+// directory. No container uses the directory meanwhile: each stub is unique, and the Catalog hides the image until it
+// is complete.
 type stub struct {
 	descriptor
-	// marker is the random name of the stub's file. It identifies the layer's directory in both of Docker's image stores.
+	// marker is the random name of the stub's file. It identifies the layer's directory in both of Docker's image
+	// stores.
 	marker string
 }
 
@@ -54,7 +55,8 @@ func (s stub) emptyDir(layerDirs string) (string, error) {
 // sendWithStubs is like send for an image whose layers with holes are replaced by stubs. It also unpacks those layers.
 func (l *loader) sendWithStubs(ctx context.Context, a *archive) error {
 	// The engine may have an incomplete image from an earlier process of the agent. The new image has other stubs, and
-	// would take away the tag through which the old one can be removed. The error only says that there is no such image.
+	// would take away the tag through which the old one can be removed. The error only says that there is no such
+	// image.
 	_ = l.cfg.Engine.Remove(ctx, a.load.Tag)
 	if err := l.send(ctx, a); err != nil {
 		return err

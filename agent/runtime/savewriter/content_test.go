@@ -115,7 +115,8 @@ func TestWritesToAMappingOfAHugeHoleAreSaved(t *testing.T) {
 	for _, page[0] = range []byte("ab") {
 		awaitTick()
 		b.save()
-		if diff := cmp.Diff(b.extentsIn(b.root, "mapped"), b.extentsIn(b.unpacked(b.topLayer()), "mapped")); diff != "" {
+		got := b.extentsIn(b.unpacked(b.topLayer()), "mapped")
+		if diff := cmp.Diff(b.extentsIn(b.root, "mapped"), got); diff != "" {
 			t.Errorf("the files differ (-container +layer):\n%s", diff)
 		}
 	}
@@ -203,7 +204,8 @@ func TestTheMetadataOfAUFSIsLeftOut(t *testing.T) {
 
 func TestHardLinksToSymbolicLinksAndPipesAreWrittenAsLinks(t *testing.T) {
 	b := newBox(t, "redirect_dir=on")
-	b.check(sh(b.root, "echo >target; chmod 600 target; ln -s target link; ln -P link link2; mkfifo pipe; ln pipe pipe2"))
+	b.check(sh(b.root, `echo >target; chmod 600 target; ln -s target link; ln -P link link2
+		mkfifo pipe; ln pipe pipe2`))
 	from, err := b.files.Open(t.Context())
 	b.check(err)
 	defer from.Close()

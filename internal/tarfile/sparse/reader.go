@@ -23,8 +23,8 @@ var errBadMap = errors.New("its map of holes does not match its entry")
 // Reader reads the entries of an untrusted tar archive. A sparse file in another format than PAX 1.0 appears as a file
 // without holes.
 //
-// Reader lets archive/tar parse and check all headers and maps, so it sees the same entries as Docker Engine. It records
-// the bytes that archive/tar consumes, and takes the map from those.
+// Reader lets archive/tar parse and check all headers and maps, so it sees the same entries as Docker Engine. It
+// records the bytes that archive/tar consumes, and takes the map from those.
 type Reader struct {
 	source  recorder
 	entries *tar.Reader

@@ -62,8 +62,8 @@ func randomFiles(seed uint64) (files []sample) {
 	return files
 }
 
-// checkAgainstStandardReader checks that each file that a Reader accepts is the same for archive/tar, which Docker Engine
-// and earlier releases use. It returns the contents of those files, and the Reader's error.
+// checkAgainstStandardReader checks that each file that a Reader accepts is the same for archive/tar, which Docker
+// Engine and earlier releases use. It returns the contents of those files, and the Reader's error.
 func checkAgainstStandardReader(t *testing.T, archive []byte) (contents [][]byte, _ error) {
 	ours, standard := NewReader(bytes.NewReader(archive)), tar.NewReader(bytes.NewReader(archive))
 	for {

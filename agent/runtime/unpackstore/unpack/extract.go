@@ -65,7 +65,8 @@ func extract(ctx context.Context, dir string, from io.Reader, budget *Budget) (R
 	}
 	buffer := chunks.Get().(*[chunkSize]byte)
 	defer chunks.Put(buffer)
-	x := &extraction{entries: sparse.NewReader(from), budget: budget, dirTimes: gob.NewEncoder(times), buffer: buffer[:]}
+	x := &extraction{entries: sparse.NewReader(from), budget: budget, dirTimes: gob.NewEncoder(times),
+		buffer: buffer[:]}
 	setUpErr := overlaymount.Isolated(func() error {
 		// The chroot affects only this thread, because Isolated has separated the thread from the rest of the process.
 		if err := cmp.Or(unix.Chroot(dir), unix.Chdir("/")); err != nil {

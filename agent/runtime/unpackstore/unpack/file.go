@@ -144,8 +144,8 @@ func (f file) copyData(ctx context.Context, out *os.File) error {
 	return nil
 }
 
-// setAttributes sets the extended attributes. Like Docker Engine, it skips those that the file or its file system cannot
-// have. It also skips "trusted.*", with which a layer could give orders to overlayfs.
+// setAttributes sets the extended attributes. Like Docker Engine, it skips those that the file or its file system
+// cannot have. It also skips "trusted.*", with which a layer could give orders to overlayfs.
 func (f file) setAttributes() error {
 	for record, value := range f.PAXRecords {
 		name, isAttribute := strings.CutPrefix(record, xattrRecord)
@@ -179,7 +179,8 @@ func (f file) setTimes() error {
 		accessed = f.ModTime
 	}
 	times := []unix.Timespec{timespecOf(accessed), timespecOf(f.ModTime)}
-	return pathError("set the times of", f.path, unix.UtimesNanoAt(unix.AT_FDCWD, f.path, times, unix.AT_SYMLINK_NOFOLLOW))
+	err := unix.UtimesNanoAt(unix.AT_FDCWD, f.path, times, unix.AT_SYMLINK_NOFOLLOW)
+	return pathError("set the times of", f.path, err)
 }
 
 // timespecOf converts any time. A conversion through nanoseconds would overflow after the year 2262.
