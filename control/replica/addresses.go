@@ -19,7 +19,8 @@ type addressBook struct {
 }
 
 // send calls request with the peer's address, and returns that address.
-func (b *addressBook) send(id raft.ServerID, configured raft.ServerAddress, request func(raft.ServerAddress) error) (raft.ServerAddress, error) {
+func (b *addressBook) send(id raft.ServerID, configured raft.ServerAddress,
+	request func(raft.ServerAddress) error) (raft.ServerAddress, error) {
 	addr, err := b.choose(id, configured)
 	if err != nil {
 		return "", err
@@ -51,13 +52,15 @@ func (b *addressBook) choose(id raft.ServerID, configured raft.ServerAddress) (r
 	case announced != "" && (taken || failed == configured):
 		return announced, nil
 	case taken:
-		return "", fmt.Errorf("another control node has the address %s now, and the new one of %s is unknown", configured, id)
+		return "", fmt.Errorf("another control node has the address %s now, and the new one of %s is unknown",
+			configured, id)
 	}
 	return configured, nil
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(id raft.ServerID, configured raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(id raft.ServerID, configured raft.ServerAddress,
+	q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 	_, err := t.addresses.send(id, configured, func(addr raft.ServerAddress) error {
 		return t.NetworkTransport.RequestPreVote(id, addr, q, a)
 	})
@@ -65,7 +68,8 @@ func (t *transport) RequestPreVote(id raft.ServerID, configured raft.ServerAddre
 }
 
 // RequestVote implements raft.Transport.
-func (t *transport) RequestVote(id raft.ServerID, configured raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+func (t *transport) RequestVote(id raft.ServerID, configured raft.ServerAddress,
+	q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	_, err := t.addresses.send(id, configured, func(addr raft.ServerAddress) error {
 		return t.NetworkTransport.RequestVote(id, addr, q, a)
 	})
@@ -82,7 +86,8 @@ func (t *transport) InstallSnapshot(id raft.ServerID, configured raft.ServerAddr
 }
 
 // TimeoutNow implements raft.Transport.
-func (t *transport) TimeoutNow(id raft.ServerID, configured raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+func (t *transport) TimeoutNow(id raft.ServerID, configured raft.ServerAddress,
+	q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
 	_, err := t.addresses.send(id, configured, func(addr raft.ServerAddress) error {
 		return t.NetworkTransport.TimeoutNow(id, addr, q, a)
 	})

@@ -144,7 +144,8 @@ func (t *transport) sendNow() (done func()) {
 }
 
 // answered records that a follower accepts this node as the leader of q.Term.
-func (t *transport) answered(id raft.ServerID, addr, reached raft.ServerAddress, q *raft.AppendEntriesRequest, success bool, number uint64, sent time.Time) {
+func (t *transport) answered(id raft.ServerID, addr, reached raft.ServerAddress,
+	q *raft.AppendEntriesRequest, success bool, number uint64, sent time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.mu.peers[id]

@@ -14,7 +14,8 @@ func (w *world) placeMovedBox() task.AttemptID {
 	return w.place("box", "boxes")
 }
 
-// missedDeadlines lists the orders in which a saved sandbox, its deadline and a failure can meet. Each leaves it paused.
+// missedDeadlines lists the orders in which a saved sandbox, its deadline and a failure can meet.
+// Each leaves it paused.
 var missedDeadlines = []struct {
 	name, cause string
 	happen      func(*world)

@@ -113,7 +113,8 @@ func (c *change) pause(t *task.Task, cause task.PauseCause, reason string) {
 	}
 }
 
-// keepPaused makes a sandbox expire like one that its owner has paused; see task.Task.KeepsDeadline. No snapshot may share t.
+// keepPaused makes a sandbox expire like one that its owner has paused; see task.Task.KeepsDeadline.
+// No snapshot may share t.
 func keepPaused(t *task.Task) {
 	t.Saved = new(*t.Saved)
 	t.Saved.Cause = task.PauseRequested
@@ -130,7 +131,8 @@ func (c *change) pauseWaiting(t *task.Task, cause task.PauseCause, reason string
 	return &next
 }
 
-// outlivesDeadline returns the task if a Stop for its deadline must not end it, and otherwise nil. missed is Stop.Missed.
+// outlivesDeadline returns the task if a Stop for its deadline must not end it, and otherwise nil.
+// missed is Stop.Missed.
 func (c *change) outlivesDeadline(t *task.Task, missed bool) *task.Task {
 	switch {
 	case t.Paused != nil && !c.now.Before(t.Expires()):

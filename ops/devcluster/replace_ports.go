@@ -70,7 +70,9 @@ func (c *cluster) replaceAddresses(replaced map[string]string) error {
 		if err != nil {
 			return err
 		}
-		edited := localAddress().ReplaceAllStringFunc(string(text), func(addr string) string { return cmp.Or(replaced[addr], addr) })
+		edited := localAddress().ReplaceAllStringFunc(string(text), func(addr string) string {
+			return cmp.Or(replaced[addr], addr)
+		})
 		if err := atomicfile.Write(path, []byte(edited), 0o600); err != nil {
 			return err
 		}

@@ -36,12 +36,13 @@ func upAgain(ctx context.Context, o Options) (*Status, error) {
 	}
 	stopped := all.only(func(p process) bool { return running[p.name] == 0 })
 	if len(stopped) == 0 {
-		return nil, fmt.Errorf("the cluster in %s is already running (%d of %[2]d processes): see `ecsctl dev status --dir %[3]s`, "+
-			"remove it with `ecsctl dev down --dir %[3]s`, or choose another directory with --dir", c.dir, len(all), shellescape.Quote(c.dir))
+		return nil, fmt.Errorf("the cluster in %s is already running (%d of %[2]d processes): "+
+			"see `ecsctl dev status --dir %[3]s`, remove it with `ecsctl dev down --dir %[3]s`, "+
+			"or choose another directory with --dir", c.dir, len(all), shellescape.Quote(c.dir))
 	}
 	if err := c.checkCanStart(o); err != nil {
-		return nil, fmt.Errorf("the cluster in %s cannot start again: %w, or remove the cluster with `ecsctl dev down --dir %s`",
-			c.dir, err, shellescape.Quote(c.dir))
+		return nil, fmt.Errorf("the cluster in %s cannot start again: %w, "+
+			"or remove the cluster with `ecsctl dev down --dir %s`", c.dir, err, shellescape.Quote(c.dir))
 	}
 	if err := c.pingEngines(ctx); err != nil {
 		return nil, err
@@ -85,7 +86,8 @@ func (c *cluster) checkCanStart(o Options) error {
 		return name == flagHTTPPort || known && created == o.Flags[name]
 	})
 	if len(differing) > 0 {
-		return fmt.Errorf("it keeps the settings with which it was created; leave out --%s", strings.Join(differing, " and --"))
+		return fmt.Errorf("it keeps the settings with which it was created; leave out --%s",
+			strings.Join(differing, " and --"))
 	}
 	return nil
 }

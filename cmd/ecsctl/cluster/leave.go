@@ -44,7 +44,8 @@ func Leave(e *cli.Env) *cobra.Command {
 	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+enroll.ControlDir+", "+enroll.AgentDir+")")
 	c.Flags().StringVar(&node, "node", "", "have `NODE` leave, by name or id")
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the node, control or agent, if the machine has both")
-	c.Flags().BoolVar(&force, "force", false, "leave even if it is refused; with --node, remove a node that can't be reached, once the leases of its tasks have ended")
+	c.Flags().BoolVar(&force, "force", false,
+		"leave even if it is refused; with --node, remove a node that can't be reached, once the leases of its tasks have ended")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if node != "" {
 			return leaveRemote(c.Context(), e, node, role, force)
@@ -75,13 +76,11 @@ func leaveRemote(ctx context.Context, e *cli.Env, node, role string, force bool)
 	if err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))
 	}
-	going, sandboxes, err := askToLeave(ctx, e, client, id, force)
-	if force && isMembershipRefusal(err) && isAgent(ctx, client, id) {
-		going, sandboxes, err = removeAfterLeases(ctx, e, client, id)
-	}
-	if err != nil {
+	request := leaveRequest{e: e, client: client, node: id, force: force}
+	if err := request.send(ctx); err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, err)
 	}
+	going, sandboxes := request.going, request.sandboxes
 	e.Progress(going.Detail)
 	err = follow(ctx, e, "can't get the state: ", func() (bool, string, error) {
 		gone, state, err := leaveProgress(ctx, client, going)

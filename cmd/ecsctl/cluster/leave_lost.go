@@ -10,43 +10,65 @@ import (
 	"ecs/proto/api"
 )
 
-// askToLeave makes the request to leave, and returns a watch of the node's sandboxes from just before.
-func askToLeave(ctx context.Context, e *cli.Env, client *api.Client, id string, force bool) (*api.Leaving, *sandboxWatch, error) {
-	sandboxes, err := watchSandboxes(ctx, client, id, e.Progress)
-	if err != nil {
-		return nil, nil, err
-	}
-	going, err := client.Leave(ctx, id, force)
-	return going, sandboxes, cli.WithListHint(err, cli.ListsMembers)
+// leaveRequest asks a node to leave.
+type leaveRequest struct {
+	e      *cli.Env
+	client *api.Client
+	node   string
+	force  bool
+
+	// These are set once the cluster has accepted the request.
+	going     *api.Leaving
+	sandboxes *sandboxWatch
 }
 
-// removeAfterLeases is askToLeave with force for an agent that the cluster has refused to remove. The cluster refuses
-// that only while the agent or one of its tasks has a lease, so this function waits for the end of the leases.
-func removeAfterLeases(ctx context.Context, e *cli.Env, client *api.Client, id string) (going *api.Leaving, sandboxes *sandboxWatch, err error) {
-	interrupted := follow(ctx, e, "", func() (done bool, state string, _ error) {
-		var n *api.Node
-		if n, err = client.Node(ctx, id); err != nil {
-			return true, "", nil
-		}
-		if n.Status == string(task.Lost) && n.Attempts > 0 {
-			return false, fmt.Sprintf("waiting for the leases of %s, which may still run on the lost agent; a lease is usually 5m",
-				cli.Count(n.Attempts, "task")), nil
-		}
-		going, sandboxes, err = askToLeave(ctx, e, client, id, true)
-		return !isMembershipRefusal(err), "the agent is not connected; waiting until it counts as lost", nil
+// send makes the request. The cluster refuses to remove an agent by force only while the agent or one of its tasks has
+// a lease, so send then waits for the end of the leases.
+func (r *leaveRequest) send(ctx context.Context) error {
+	refusal := r.sendOnce(ctx)
+	if !r.force || !isMembershipRefusal(refusal) {
+		return refusal
+	}
+	if _, err := r.client.Node(ctx, r.node); err != nil {
+		return refusal // It is a control node.
+	}
+	var last error
+	interrupted := follow(ctx, r.e, "", func() (done bool, state string, _ error) {
+		state, last = r.sendAfterLeases(ctx)
+		return state == "", state, nil
 	})
 	if interrupted != nil {
-		return nil, nil, interrupted
+		return interrupted
 	}
-	return going, sandboxes, err
+	return last
+}
+
+// sendAfterLeases sends the request, or says what it has to wait for.
+func (r *leaveRequest) sendAfterLeases(ctx context.Context) (waiting string, _ error) {
+	n, err := r.client.Node(ctx, r.node)
+	if err != nil {
+		return "", err
+	}
+	if n.Status == string(task.Lost) && n.Attempts > 0 {
+		const text = "waiting for the leases of %s, which may still run on the lost agent; a lease is usually 5m"
+		return fmt.Sprintf(text, cli.Count(n.Attempts, "task")), nil
+	}
+	err = r.sendOnce(ctx)
+	if isMembershipRefusal(err) {
+		return "the agent is not connected; waiting until it counts as lost", nil
+	}
+	return "", err
+}
+
+func (r *leaveRequest) sendOnce(ctx context.Context) (err error) {
+	r.sandboxes, err = watchSandboxes(ctx, r.client, r.node, r.e.Progress)
+	if err != nil {
+		return err
+	}
+	r.going, err = r.client.Leave(ctx, r.node, r.force)
+	return cli.WithListHint(err, cli.ListsMembers)
 }
 
 func isMembershipRefusal(err error) bool {
 	return errors.Is(err, &api.Problem{Code: api.CodeMembership})
-}
-
-// isAgent reports whether the cluster has an agent with that name or id.
-func isAgent(ctx context.Context, client *api.Client, node string) bool {
-	_, err := client.Node(ctx, node)
-	return err == nil
 }

@@ -21,13 +21,16 @@ func (r *Reporter) checkLeader() api.Check {
 	case damage != nil:
 		c.Detail = "waiting for the leader to replace this node's data, because " + damage.Error()
 	case id == "" && silent > leaderlessLimit:
-		c.Detail = fmt.Sprintf("no contact with a leader for %s: %s%s", silent.Round(time.Second), r.whyLeaderless(), r.logEnd())
+		c.Detail = fmt.Sprintf("no contact with a leader for %s: %s%s",
+			silent.Round(time.Second), r.whyLeaderless(), r.logEnd())
 	case id == "" && !r.cfg.Raft.HasState():
 		c.Detail = "not part of a cluster yet"
 	case !r.cfg.Peers.CaughtUp():
 		c.Detail = "not up to date yet: no leader found since the start" + r.logEnd()
 	case id == "": // load balancers should not react to an election
-		c.OK, c.Detail = true, fmt.Sprintf("no leader for %s: an election is in progress, or a majority of the control nodes is unreachable", silent.Round(time.Second))
+		c.OK = true
+		c.Detail = fmt.Sprintf("no leader for %s: an election is in progress, "+
+			"or a majority of the control nodes is unreachable", silent.Round(time.Second))
 	default:
 		c.OK, c.Detail = true, "leader "+id
 	}
@@ -52,9 +55,9 @@ func (r *Reporter) whyLeaderless() string {
 		return fmt.Sprintf("%d of the %d voting control nodes were seen lately; check that they still run and have "+
 			"their data, and that they can reach this node at %s", seen, voters, self.RaftAddr)
 	case configured != self.RaftAddr:
-		return fmt.Sprintf("this node's address has changed from %s to %s, and it sees %d of the %d voting control nodes; "+
-			"run `ecsctl join --role control ADDRESS` on its machine, with the present address of another control node",
-			configured, self.RaftAddr, seen, voters)
+		return fmt.Sprintf("this node's address has changed from %s to %s, and it sees %d of the %d voting "+
+			"control nodes; run `ecsctl join --role control ADDRESS` on its machine, with the present address of "+
+			"another control node", configured, self.RaftAddr, seen, voters)
 	}
 	return fmt.Sprintf("a majority of the %d voting control nodes must be running", voters)
 }

@@ -54,7 +54,8 @@ func (n *Node) alreadyMember(ctx context.Context, addrs []string, say func(strin
 		if err := n.cfg.Gossip.Join(ctx, addrs); err != nil {
 			return err
 		}
-		say(fmt.Sprintf("this node sees %d control nodes now, and a majority of them elects a leader", len(n.cfg.Gossip.Controls())))
+		say(fmt.Sprintf("this node sees %d control nodes now, and a majority of them elects a leader",
+			len(n.cfg.Gossip.Controls())))
 		return nil
 	}
 	return fmt.Errorf("this node already belongs to a cluster (%s), which has no member at %s: "+

@@ -156,7 +156,9 @@ func (n *Node) stayMember(ctx context.Context) error {
 // rejoin brings this node, which has state, into Raft's configuration at its present address.
 func (n *Node) rejoin(ctx context.Context) error {
 	if n.cfg.Peers.Leads() {
-		return n.cfg.Raft.Reconfigure(ctx, func(t *replica.Turn) error { return t.Move(n.cfg.Self.ID, n.cfg.Self.RaftAddr) })
+		return n.cfg.Raft.Reconfigure(ctx, func(t *replica.Turn) error {
+			return t.Move(n.cfg.Self.ID, n.cfg.Self.RaftAddr)
+		})
 	}
 	_, err := n.askToJoin(ctx, false)
 	return err

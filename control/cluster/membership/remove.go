@@ -116,7 +116,8 @@ func (r *Roster) askNodeToLeave(ctx context.Context, id string, force bool) (str
 	case !force:
 		return "", membershipError("agent %s is %s and can't be asked to leave; use --force to remove it", n.Name, n.Status)
 	case n.Attempts > 0:
-		return "", membershipError("agent %s is lost, but %d attempts on it may run until their leases expire, usually within 5m; try again then", n.Name, n.Attempts)
+		return "", membershipError("agent %s is lost, but %d attempts on it may run until their leases expire, "+
+			"usually within 5m; try again then", n.Name, n.Attempts)
 	}
 	forget := state.ForgetNodes{Nodes: []state.GoneNode{{Node: n.ID, Epoch: n.Epoch}}}
 	if _, err := r.cfg.Peers.Propose(ctx, forget, "remove a node"); err != nil {

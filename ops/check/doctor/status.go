@@ -15,7 +15,8 @@ import (
 // each node that accepts connections but hangs.
 const statusWithin = 8 * time.Second
 
-// askStatus is like api.Client.Cluster, but gives up sooner. The client's later calls begin with the node that has responded.
+// askStatus is like api.Client.Cluster, but gives up sooner. The client's later calls begin with the node that has
+// responded.
 func askStatus(ctx context.Context, client *api.Client) (*api.Cluster, error) {
 	status := new(api.Cluster)
 	err := client.Reach(ctx, func(ctx context.Context, at api.Endpoint) error {

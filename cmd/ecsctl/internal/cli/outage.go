@@ -14,7 +14,7 @@ import (
 const usualPatience = 20 * time.Second
 
 // IsRefusal reports whether a working cluster has refused a request, so that the same request may succeed for another
-// name. After any other error, a command with several names should give up, because each name would wait and fail alike.
+// name. After any other error, a command with several names should give up, because each would wait and fail alike.
 func IsRefusal(err error) bool {
 	refusal, answered := errors.AsType[*api.Problem](err)
 	return answered && refusal.Status < http.StatusInternalServerError
