@@ -97,6 +97,13 @@ func (w *backupWork) askDoctor(ctx context.Context, n *node) {
 	}
 }
 
+// askAtEnd asks about a new backup after the faults, which may have kept both programs from giving any verdict.
+func (w *backupWork) askAtEnd(ctx context.Context) {
+	_, _ = w.backUp(ctx) // a run without a verdict fails
+	w.askDoctor(ctx, w.c.controls()[0])
+	w.askTest(ctx)
+}
+
 // checkNewest returns an error unless a backup is in the store unchanged, and no client knows of a newer one.
 func (w *backupWork) checkNewest(ctx context.Context, id string) error {
 	if how, harmed := w.harmed[id]; harmed {
@@ -136,7 +143,8 @@ func (w *backupWork) restore(ctx context.Context, id string) error {
 		return err
 	}
 	snapshot := filepath.Join(dir, backupfile.State)
-	_, err = w.ecsctl(ctx, "cluster", "restore", "--copy", "--yes", "--data-dir", data, "--raft-addr", "127.0.0.1:"+raftPort, snapshot)
+	_, err = w.ecsctl(ctx, "cluster", "restore", "--copy", "--yes", "--data-dir", data,
+		"--raft-addr", "127.0.0.1:"+raftPort, snapshot)
 	return err
 }
 

@@ -142,6 +142,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 		h.Pulls = r.c.pulls.finish()
 	}
 	if r.backups {
+		r.c.backups.askAtEnd(ctx)
 		h.Backups = &r.c.backups.seen
 	}
 	if r.pauses {

@@ -16,7 +16,9 @@ import (
 const replacedWithin = 30 * second
 
 // fullStore is a fault that the backups' lane causes, because it needs a backup that holds results.
-var fullStore = fault{kind: "the object store is full, also for backups", low: second, high: 4 * second, make: fillStore}
+var fullStore = fault{
+	kind: "the object store is full, also for backups", low: second, high: 4 * second, make: fillStore,
+}
 
 // backupFaults affect the newest backup.
 var backupFaults = []fault{

@@ -117,6 +117,24 @@ func TestALostBackupIsNoticedAndReplaced(t *testing.T) {
 	})
 }
 
+func TestALeaderThatDiesDuringAReplacementDelaysItLittle(t *testing.T) {
+	withHourlyBackups(t, simulation.Options{Agents: 1}, func(c backedUp) {
+		e, leader := c.backUp(), c.Leader()
+		var reached atomic.Bool
+		c.failFor("/backup.", func(ctx context.Context, operation, name string) error {
+			if operation == "create" && !reached.Swap(true) {
+				return storetest.Hanging(ctx, operation, name)
+			}
+			return nil
+		})
+		c.store.Change(streamOf(e), flipByte)
+		c.Until(time.Minute, "the leader writes a replacement", reached.Load)
+		leader.Crash()
+		c.Until(time.Minute, "another leader", func() bool { return c.Leader() != nil })
+		c.awaitBackup(30 * time.Second)
+	})
+}
+
 func TestAnUnreadableBackupIsReplaced(t *testing.T) {
 	withHourlyBackups(t, simulation.Options{Controls: 1, Agents: 1}, func(c backedUp) {
 		e := c.backUp()

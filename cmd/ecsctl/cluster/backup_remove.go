@@ -20,7 +20,8 @@ func backupRemove(e *cli.Env) *cobra.Command {
 			"and requires a key with the role admin.",
 		Example: "  ecsctl cluster backup rm --older-than 24h\n  ecsctl cluster backup rm --missing"}
 	var age time.Duration
-	c.Flags().Var(cli.Duration(&age), "older-than", "delete all backups older than `DURATION`, and keep no layers for such backups to files")
+	c.Flags().Var(cli.Duration(&age), "older-than",
+		"delete all backups older than `DURATION`, and keep no layers for such backups to files")
 	missing := c.Flags().Bool("missing", false, "delete what is left of the backups that are missing or damaged")
 	yes := c.Flags().Bool("yes", false, "do not ask for confirmation")
 	c.Args = func(c *cobra.Command, ids []string) error {
@@ -55,7 +56,8 @@ func backupRemove(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("delete the backups: %w", err)
 		}
-		return e.Done(fmt.Sprintf("removed %s, which frees %s", cli.Count(countRemoved(removed), "backup"), cli.BytesText(removed.FreedBytes)))
+		count := cli.Count(countRemoved(removed), "backup")
+		return e.Done(fmt.Sprintf("removed %s, which frees %s", count, cli.BytesText(removed.FreedBytes)))
 	})
 }
 
@@ -71,13 +73,14 @@ func describeLoss(plan *api.RemovedBackups) string {
 		fmt.Fprintf(&text, "  %s, %s old\n", cli.Printable(b.ID), cli.Age(b.Time, time.Now()))
 	}
 	if plan.Missing > 0 {
-		fmt.Fprintf(&text, "The cluster gives up %s with missing or damaged objects. Copying those back will no longer help.\n",
+		fmt.Fprintf(&text, "The cluster gives up %s with missing or damaged objects for good.\n",
 			cli.Count(plan.Missing, "backup"))
 	}
 	if plan.Files > 0 {
 		fmt.Fprintf(&text, "The store stops keeping layers for %s to files.\n", cli.Count(plan.Files, "backup"))
 	}
-	fmt.Fprintf(&text, "Deleted images and sandboxes that no other backup has are lost. This frees %s.\n", cli.BytesText(plan.FreedBytes))
+	fmt.Fprintf(&text, "Deleted images and sandboxes that no other backup has are lost. This frees %s.\n",
+		cli.BytesText(plan.FreedBytes))
 	if plan.HeldBytes > 0 {
 		fmt.Fprintf(&text, "Other backups still keep %s of deleted layers.\n", cli.BytesText(plan.HeldBytes))
 	}

@@ -30,8 +30,8 @@ func NoteHeldLayers(w http.ResponseWriter, before, after *state.Snapshot, owner,
 		return
 	}
 	if after.Images().Blob(owner, digest) != nil {
-		w.Header().Set(api.HeaderNotice, "the layers stay in the object store, because another image, or an unfinished "+
-			"task or batch, still uses them")
+		w.Header().Set(api.HeaderNotice, "the layers stay in the object store, because another image, "+
+			"or an unfinished task or batch, still uses them")
 		return
 	}
 	held := make(map[string]bool) // an image can have a layer twice

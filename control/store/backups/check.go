@@ -12,7 +12,8 @@ import (
 
 // These constants limit the checks that callers request from one node.
 const (
-	// checksPerSecond and checksAtOnce limit the number of checks, and callersReadRate the bytes that they read a second.
+	// checksPerSecond and checksAtOnce limit the number of checks, and callersReadRate the bytes that they
+	// read a second.
 	checksPerSecond = 1
 	checksAtOnce    = 10
 	callersReadRate = 4 << 20

@@ -27,8 +27,8 @@ type checker struct {
 	withoutRecords []task.ID
 }
 
-// checkNewest inspects the newest backup, and its predecessors until one is intact. It returns the ID of that one, or ""
-// if there is none. depthFor is called once for each inspected backup.
+// checkNewest inspects the newest backup, and its predecessors until one is intact. It returns the ID of that one,
+// or "" if there is none. depthFor is called once for each inspected backup.
 func (c *checker) checkNewest(ctx context.Context, depthFor func(state.Backup) depth) (id string, _ error) {
 	for _, b := range slices.Backward(c.cfg.State.Snapshot().Backups().All) {
 		if !isStored(b) {
@@ -44,7 +44,9 @@ func (c *checker) checkNewest(ctx context.Context, depthFor func(state.Backup) d
 
 // checkEach inspects backups in random order, so that all have the same chance to be read within a budget. It returns
 // the IDs of those whose state is unknown, and the first error. depthFor is called concurrently.
-func (c *checker) checkEach(ctx context.Context, all []state.Backup, depthFor func(state.Backup) depth) ([]string, error) {
+func (c *checker) checkEach(
+	ctx context.Context, all []state.Backup, depthFor func(state.Backup) depth,
+) (unknown []string, _ error) {
 	errs := make([]error, len(all))
 	var inspections errgroup.Group
 	inspections.SetLimit(inspectionsAtOnce)
@@ -55,7 +57,6 @@ func (c *checker) checkEach(ctx context.Context, all []state.Backup, depthFor fu
 		})
 	}
 	_ = inspections.Wait() // the errors are in errs
-	var unknown []string
 	for i, err := range errs {
 		if err != nil {
 			unknown = append(unknown, all[i].ID)

@@ -105,8 +105,8 @@ func (p *Pruner) checkNewest(ctx context.Context) error {
 	return err
 }
 
-// countUnreadable notes that the check of the newest backup has failed. A backup that keeps failing while the one before
-// it can be looked up counts as damaged, because its files may have a bad sector or wrong permissions.
+// countUnreadable notes that the check of the newest backup has failed. A backup that keeps failing while the one
+// before it can be looked up counts as damaged, because its files may have a bad sector or wrong permissions.
 func (p *Pruner) countUnreadable(ctx context.Context, id string, why error) error {
 	stored := where(p.cfg.State.Snapshot().Backups().All, isStored)
 	i := slices.IndexFunc(stored, func(b state.Backup) bool { return b.ID == id })

@@ -23,7 +23,8 @@ func (s *Service) ReleaseResults(ctx context.Context) error {
 		}
 		err := s.cfg.State.Change(ctx, state.ForgetBackups{ReleaseResults: true}, "release deleted results")
 		if err == nil { // otherwise the next round tries again
-			s.cfg.Log.Warn("the object store is full, so deleted results no longer stay for the newest backup", "folders", held)
+			s.cfg.Log.Warn("the object store is full, so deleted results no longer stay for the newest backup",
+				"folders", held)
 		}
 	}
 	return ctx.Err()

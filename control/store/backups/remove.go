@@ -65,7 +65,8 @@ func describeRemoval(sn *state.Snapshot, chosen []state.Backup) api.RemovedBacku
 			removed.FreedBytes += b.Bytes
 		}
 	}
-	rest := state.Backups{All: where(sn.Backups().All, func(b state.Backup) bool { return !slices.Contains(chosen, b) })}
+	stays := func(b state.Backup) bool { return !slices.Contains(chosen, b) }
+	rest := state.Backups{All: where(sn.Backups().All, stays)}
 	removed.Left = len(where(rest.All, isStored))
 	removed.HeldBytes = sn.HeldBytesFor(rest)
 	removed.FreedBytes += sn.Backups().HeldBytes - removed.HeldBytes

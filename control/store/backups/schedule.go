@@ -18,8 +18,10 @@ const (
 	lookEvery = 5 * time.Second
 	// After a backup has failed, a node pauses for a time that grows from firstRetry to longestRetry.
 	firstRetry, longestRetry = 30 * time.Second, 5 * time.Minute
-	// usuallyWithin is how long a node waits for a backup that another one has begun. That node may have died.
+	// usuallyWithin is how long a node waits for a backup that another one has begun, and leastWithin the least
+	// of that time; see inProgress.
 	usuallyWithin = 3 * time.Minute
+	leastWithin   = 15 * time.Second
 	// stepInAfter is how long the other nodes leave a backup that is due to the leader, at least.
 	stepInAfter = 5 * time.Minute
 	// A node makes replacementsAtOnce backups ahead of their time, and then one every replaceEvery. So a store that
@@ -102,8 +104,14 @@ func due(all state.Backups, p Policy, now time.Time) bool {
 	return !ok || last.Key != backupfile.Fingerprint(p.Key) || now.Sub(last.At).Abs() >= p.Interval
 }
 
+// inProgress reports whether a node seems to be writing a backup. That node may have died. The replacement of a lost
+// backup is urgent, so it waits only about twice as long as the writing should take.
 func inProgress(all state.Backups, now time.Time) bool {
+	within := usuallyWithin
+	if last, _ := lastComplete(all); last.Missing {
+		within = min(within, leastWithin+4*time.Duration(last.Bytes/bytesPerSecond)*time.Second)
+	}
 	return slices.ContainsFunc(all.All, func(b state.Backup) bool {
-		return b.Kind == state.BackupInStore && !b.Complete && now.Sub(b.At).Abs() < usuallyWithin
+		return b.Kind == state.BackupInStore && !b.Complete && now.Sub(b.At).Abs() < within
 	})
 }

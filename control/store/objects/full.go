@@ -81,7 +81,8 @@ func (m *Monitor) Space() objectstore.Space {
 func (m *Monitor) NearlyFull() string {
 	switch space := m.Space(); {
 	case space.LowOnBytes():
-		return fmt.Sprintf("only %s of %s are free", api.Size(space.FreeBytes).Rounded(), api.Size(space.Bytes).Rounded())
+		free := api.Size(space.FreeBytes).Rounded()
+		return fmt.Sprintf("only %s of %s are free", free, api.Size(space.Bytes).Rounded())
 	case space.LowOnInodes():
 		return fmt.Sprintf("only %d of %d inodes are free", space.FreeInodes, space.Inodes)
 	}
