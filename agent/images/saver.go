@@ -45,11 +45,12 @@ func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 }
 
 // WriteLayer implements runtime.Saver.
-func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (int64, error) {
+func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (
+	runtime.LayerSize, error) {
 	onDisk, err := s.Saver.WriteLayer(ctx, layers, count, to)
 	hasChanged := func(l runtime.Layer) bool { return s.images.damage.HasChanged(ctx, l.Dir) }
 	if err == nil && slices.ContainsFunc(layers[len(layers)-count:], hasChanged) {
-		return 0, fmt.Errorf("%w: its image may be damaged on its node: try again", runtime.ErrSaveLater)
+		return onDisk, fmt.Errorf("%w: its image may be damaged on its node: try again", runtime.ErrSaveLater)
 	}
 	return onDisk, err
 }

@@ -17,10 +17,10 @@ type Saver interface {
 	Origin(ctx context.Context) (Origin, error)
 	// WriteBase writes all files of that image. It is not available if Origin.Included is set.
 	WriteBase(ctx context.Context, to io.Writer) error
-	// WriteLayer writes the last count of some layers as one, and returns about how many bytes its files need on a disk.
+	// WriteLayer writes the last count of some layers as one, and returns the size of its files.
 	// The layers are the lowest of Origin.Layers.
 	// The error wraps ErrCannotSave if only WriteBase can express its files.
-	WriteLayer(ctx context.Context, layers []Layer, count int, to io.Writer) (onDisk int64, err error)
+	WriteLayer(ctx context.Context, layers []Layer, count int, to io.Writer) (LayerSize, error)
 	// Unchanged reports whether the files are known to be those of the saved layers, or those of the container's image if there
 	// are none. It returns false if a merge of the layers would free much space. It does not pause the container.
 	Unchanged(ctx context.Context, q SaveRequest) bool
@@ -32,6 +32,13 @@ type Saver interface {
 	// they have not run meanwhile, Suspend calls ending, which must not use the container, and returns nil. They are
 	// then killed and never run again. After an error they go on.
 	Suspend(ctx context.Context, to io.Writer, q SaveRequest, confirm func(Changes) error, ending func()) error
+}
+
+// LayerSize estimates the disk space of an unpacked layer, in bytes.
+type LayerSize struct {
+	Data int64
+	// Holes is the additional space on a node that fills the holes of sparse files.
+	Holes int64
 }
 
 // SaveRequest says what a save can build on. With the zero value, all changes are written while the container is paused.

@@ -41,7 +41,8 @@ func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[e
 		if err != nil {
 			return err
 		}
-		return stream.Send(&ecsv1.LayerPiece{DiffId: fmt.Sprintf("sha256:%x", plain.sum.Sum(nil)), Unpacked: max(onDisk, plain.size), TarBytes: plain.size})
+		return stream.Send(&ecsv1.LayerPiece{DiffId: fmt.Sprintf("sha256:%x", plain.sum.Sum(nil)),
+			Unpacked: max(onDisk.Data, plain.size) + onDisk.Holes, Holes: onDisk.Holes, TarBytes: plain.size})
 	})
 }
 

@@ -197,6 +197,6 @@ func TestOneOwnerLeavesPlacesForOthers(t *testing.T) {
 	})
 }
 
-func (f files) WriteLayer(ctx context.Context, _ []runtime.Layer, _ int, to io.Writer) (int64, error) {
-	return 0, f.WriteBase(ctx, to)
+func (f files) WriteLayer(ctx context.Context, _ []runtime.Layer, _ int, to io.Writer) (runtime.LayerSize, error) {
+	return runtime.LayerSize{}, f.WriteBase(ctx, to)
 }

@@ -65,7 +65,7 @@ type spool struct {
 func (s *spool) ReadAt(p []byte, at int64) (int, error) { return s.file.ReadAt(p, at) }
 
 // Write appends p to the file. If p contains only zeros, Write leaves a hole in the file, which takes no disk space.
-// Without such holes, the copy of a sandbox's huge sparse file could fill the disk that other tasks need.
+// A sandbox can make a huge file of zeros at once with fallocate, and its copy should not take that space again.
 func (s *spool) Write(p []byte) (int, error) {
 	at := s.length
 	s.length += int64(len(p))

@@ -38,6 +38,9 @@ func (s *session) prewarmRequests() (requests []*ecsv1.Wish) {
 }
 
 func runsImage(n *task.Node, image task.StoredImage) bool {
+	if image.NeedsHoles && (n == nil || n.Attributes[task.AttributeHoles] != "true") {
+		return false
+	}
 	return image.Digest == "" || n != nil && n.Attributes[task.AttributeStoredImages(image.Platform)] == "true"
 }
 

@@ -11,6 +11,7 @@ import (
 	"ecs/agent/images/cache"
 	"ecs/agent/runtime"
 	"ecs/internal/shares"
+	"ecs/proto/api"
 )
 
 // These constants say how long Docker may continue to load an image. loadGrace counts from the cancellation of the
@@ -42,6 +43,8 @@ func newLoader(cfg Config, shared limits) *loader {
 // errOvertaken stops the writing of an archive after all its layers have been verified. It means that a download for
 // another owner has loaded the same image in the meantime.
 var errOvertaken = errors.New("the engine already has the image")
+
+var errWouldFill = errors.New("this node's Docker Engine would fill the holes of the image's sparse files")
 
 // refusedError means that Docker has refused an image archive, perhaps before reading all of it.
 type refusedError struct{ error }
@@ -163,14 +166,19 @@ func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (r
 }
 
 func (l *loader) reserveAndSend(ctx context.Context, o Order, job *Job, a *archive) error {
-	var total, needed int64
+	var total, needed, filled int64
 	for _, layer := range a.recipe.Layers[a.load.Reuse.Layers:] {
 		total += layer.Bytes
 		needed += layer.Unpacked
 		if !a.needsStub(layer) {
 			// The engine fills the holes, and keeps the archive at least until it has unpacked the layers.
 			needed += layer.Holes + a.describe(layer).Size
+			filled += layer.Holes
 		}
+	}
+	if filled > api.MaxImageBytes {
+		// The leader avoids such a node, but the engine's settings may have changed since the agent has registered.
+		return errWouldFill
 	}
 	job.meter.Store(new(func() (int64, int64) { return min(a.arrived.Load(), total), total }))
 	if a.load.OnlyVerify {

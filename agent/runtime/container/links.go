@@ -7,22 +7,23 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// These limits apply to the hard links that restoreLinks restores. They are low because each start copies these files,
+// These limits apply to the files that restoreFiles copies. They are low because each start copies these files,
 // and each pause stores them again.
 const (
 	maxRestoredNames = 2000
 	maxRestoredBytes = 16 << 20
 )
 
-// restoreLinks keeps the hard links of a sandbox's saved files intact if the container's overlay would break them. That
-// is so in all containers of Docker Engine. restoreLinks must be called before any command can run.
-func (c *container) restoreLinks(ctx context.Context) error {
+// restoreFiles keeps the hard links of a sandbox's saved files intact if the container's overlay would break them. That
+// is so in all containers of Docker Engine. It also keeps a later write from filling the holes of scattered files.
+// restoreFiles must be called before any command can run.
+func (c *container) restoreFiles(ctx context.Context) error {
 	files, err := c.procs.fileSystem()
 	if err != nil || os.Geteuid() != 0 || files.upperDir() == "" {
 		return nil // The container has no overlay, or the agent cannot reach it.
 	}
 	layers, err := c.backend.Layers(ctx, files.rootMount())
-	if err != nil || overlaymount.IndexOf(files.rootMount(), layers.Base) != "" {
+	if err != nil {
 		return err
 	}
 	budget := overlaymount.LinkBudget{Names: maxRestoredNames, Bytes: maxRestoredBytes}
@@ -32,5 +33,10 @@ func (c *container) restoreLinks(ctx context.Context) error {
 		budget.Names = int(min(maxRestoredNames, disk/4/blockBytes))
 		budget.Bytes = min(maxRestoredBytes, disk/4)
 	}
-	return overlaymount.Relink(ctx, files.path("root"), layers.ImageDirs(), budget)
+	root, dirs := files.path("root"), layers.ImageDirs()
+	hasIndex := overlaymount.IndexOf(files.rootMount(), layers.Base) != ""
+	if err := overlaymount.CopyUpScattered(ctx, root, dirs, hasIndex, budget.Bytes); err != nil || hasIndex {
+		return err
+	}
+	return overlaymount.Relink(ctx, root, dirs, budget)
 }

@@ -88,7 +88,8 @@ func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 }
 
 // WriteLayer implements runtime.Saver.
-func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (onDisk int64, err error) {
+func (s saver) WriteLayer(ctx context.Context, layers []runtime.Layer, count int, to io.Writer) (
+	onDisk runtime.LayerSize, err error) {
 	var dirs []string
 	for _, l := range slices.Backward(layers) {
 		dirs = append(dirs, l.Dir)

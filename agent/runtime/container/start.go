@@ -162,7 +162,7 @@ func (c *container) checkAllowed(ctx context.Context) error {
 		}
 	}
 	if c.idle {
-		if err := c.restoreLinks(ctx); err != nil {
+		if err := c.restoreFiles(ctx); err != nil {
 			return err
 		}
 	}

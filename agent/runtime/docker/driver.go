@@ -62,6 +62,7 @@ func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
 	}
 	e.Setuid, e.GVisorSetuid = honoursSetuid(f.Info, ""), honoursSetuid(f.Info, task.IsolationGVisor)
 	e.PullsImages = pullSettingsOf(f.Info).OnlyEngineReaches()
+	e.KeepsHoles = f.layerDirs != ""
 	e.Unfit = d.data.unfit(e.Dir, e.Layers)
 	e.Description = fmt.Sprintf("Docker %s, %s, API %s, cgroup v%s", e.Version, imageStore(f.Info), e.APIVersion, f.CgroupVersion)
 	return e, f, nil

@@ -30,8 +30,9 @@ const initScore = -999
 // Facts describe an engine.
 type Facts struct {
 	system.Info
-	score      int  // the lowest oom_score_adj it can set
-	limitsDisk bool // see canLimitDisk
+	score      int    // the lowest oom_score_adj it can set
+	limitsDisk bool   // see canLimitDisk
+	layerDirs  string // see findLayerDirs
 	read       time.Time
 }
 
@@ -49,6 +50,7 @@ func (e *Engine) factsWithin(ctx context.Context, maxAge time.Duration) (Facts, 
 			f.score, err = e.lowestScore(ctx)
 			mounts, _ := os.ReadFile("/proc/self/mountinfo") // without it there is no limit
 			f.limitsDisk = canLimitDisk(f.Driver, f.DockerRootDir, string(mounts))
+			f.layerDirs = findLayerDirs(ctx, f.Info)
 		}
 		return err
 	})

@@ -244,7 +244,9 @@ func (s *Images) PullSettings(ctx context.Context) (runtime.PullSettings, error)
 	if err != nil {
 		return runtime.PullSettings{}, fmt.Errorf("read the engine's settings for registries: %w", err)
 	}
-	return pullSettingsOf(engine.Info), nil
+	settings := pullSettingsOf(engine.Info)
+	settings.LayerDirs = engine.layerDirs
+	return settings, nil
 }
 
 func pullSettingsOf(engine system.Info) runtime.PullSettings {

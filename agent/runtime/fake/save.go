@@ -33,8 +33,8 @@ func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
 }
 
 // WriteLayer implements runtime.Saver. Origin names no layers.
-func (saver) WriteLayer(context.Context, []runtime.Layer, int, io.Writer) (int64, error) {
-	return 0, runtime.ErrCannotSave
+func (saver) WriteLayer(context.Context, []runtime.Layer, int, io.Writer) (runtime.LayerSize, error) {
+	return runtime.LayerSize{}, runtime.ErrCannotSave
 }
 
 // Unchanged implements runtime.Saver.

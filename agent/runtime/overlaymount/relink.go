@@ -70,6 +70,9 @@ func relinkLayer(ctx context.Context, root, layer string, budget LinkBudget) (Li
 		return budget, nil
 	}
 	for _, group := range names {
+		if err == nil {
+			err = copyUpExactly(overlay, layer, group[0])
+		}
 		for i := 1; i < len(group) && err == nil; i++ {
 			err = linkAgain(overlay, group[0], group[i])
 		}

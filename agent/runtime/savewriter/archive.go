@@ -87,8 +87,9 @@ func (a *archive) writeHeader(e *entry, h *tar.Header, data sparse.Map, xattrByt
 	if err := a.size.addBytes(e, max(data.OnDisk(), int64(xattrBytes))); err != nil {
 		return err
 	}
-	if a.from.OnDisk != nil {
-		*a.from.OnDisk += a.disk.Add("/"+e.path, h.Size)
+	if size := a.from.OnDisk; size != nil {
+		size.Data += a.disk.Add("/"+e.path, data.OnDisk())
+		size.Holes = sparse.AddHoles(size.Holes, data.Holes(h.Size))
 	}
 	return a.out.WriteFileHeader(h, data)
 }

@@ -79,9 +79,8 @@ type Source struct {
 	// are the device files below Root.
 	Omit       []string
 	UIDs, GIDs IDMap
-	// OnDisk is an optional counter. Write adds to it the estimated bytes of disk space that the layer will take once
-	// it is unpacked.
-	OnDisk *int64
+	// OnDisk is an optional counter. Write adds to it the disk space that the layer will take once it is unpacked.
+	OnDisk *runtime.LayerSize
 	// Writers says which files can change without a change of their ctime. Only the methods of Container use it.
 	Writers Writers
 }

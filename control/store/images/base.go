@@ -91,10 +91,10 @@ func (b baseImage) kept(layers []string) []string {
 // fit reports whether the layers top can be added to others within the limits on layer count and image size, as far as their
 // sizes are known. Replaced and deleted files count as long as their layers are kept, so flattening helps with the size limit too.
 func (b baseImage) fit(layers, top []string) bool {
-	all, unpacked := b.images.state.Snapshot().Images(), int64(0)
+	sn, unpacked := b.images.state.Snapshot(), int64(0)
 	for _, digest := range slices.Concat(layers, top) {
-		if l := all.Blob(b.task.Owner, digest); l != nil {
-			unpacked += l.Unpacked
+		if l := sn.Images().Blob(b.task.Owner, digest); l != nil {
+			unpacked += countedBytes(sn, l)
 		}
 	}
 	return len(layers) < mergeAt && unpacked <= api.MaxImageBytes
@@ -117,7 +117,8 @@ func (b baseImage) storeLayers(ctx context.Context, layers []string, kept int) (
 			return b.images.blobs.put(ctx, b.task.Owner, func(to io.Writer) (state.Blob, error) {
 				stored := sha256.New()
 				l, err := b.agents.Layer(ctx, b.task, first, end, io.MultiWriter(to, stored))
-				return state.Blob{Digest: digest, Unpacked: l.GetUnpacked(), TarBytes: l.GetTarBytes(), Changes: first == kept,
+				return state.Blob{Digest: digest, Unpacked: l.GetUnpacked() - l.GetHoles(), Holes: l.GetHoles(),
+					TarBytes: l.GetTarBytes(), Changes: first == kept,
 					DiffID: l.GetDiffId(), StoredDigest: fmt.Sprintf("sha256:%x", stored.Sum(nil))}, err
 			})
 		})

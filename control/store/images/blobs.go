@@ -86,6 +86,9 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 	if b.TarBytes > 0 && s.state.Snapshot().LogVersion() < state.LogVersionZstd {
 		return "", state.ErrLogVersionPending("storing a layer that is compressed with zstd")
 	}
+	if err := fitHoles(s.state.Snapshot(), &b); err != nil {
+		return "", err
+	}
 	b.ID, b.Owner, b.Bytes = id, owner, upload.Size()
 	return b.Digest, s.state.Change(ctx, state.FinishBlob{Blob: b}, "finish the upload of an image")
 }
@@ -101,7 +104,7 @@ func (s *blobStore) putLayer(ctx context.Context, owner string, from io.Reader, 
 			l.Digest, err = name(l.Digest)
 		}
 		return state.Blob{Digest: l.Digest, Unpacked: l.Unpacked, DiffID: l.DiffID, StoredDigest: l.StoredDigest, TarBytes: l.TarBytes,
-			Changes: name == nil && s.state.Snapshot().LogVersion() >= state.LogVersionZstd}, err
+			Holes: l.Holes, Changes: name == nil && s.state.Snapshot().LogVersion() >= state.LogVersionZstd}, err
 	})
 }
 

@@ -81,7 +81,7 @@ func (c *Committer) Since(t *task.Task) Since {
 		if l == nil || l.Lost {
 			return Since{Layers: image.Layers[:i], Room: since.Room}
 		}
-		if since.Room -= l.Unpacked; l.Changes {
+		if since.Room -= countedBytes(sn, l); l.Changes {
 			changes += l.Bytes
 		}
 	}

@@ -24,7 +24,6 @@ import (
 	"strings"
 
 	"ecs/control/state"
-	"ecs/control/store/images/layer"
 	"ecs/control/store/objects"
 	"ecs/internal/shares"
 	"ecs/internal/task"
@@ -127,15 +126,13 @@ func (s *Service) putConfig(ctx context.Context, owner string, configuration []b
 		return "", err
 	}
 	image := state.Blob{Owner: owner, Digest: digest, Layers: c.RootFS.DiffIDs, Platform: c.platform()}
-	var unpacked int64
-	for _, l := range sn.Images().Layers(&image) {
-		if l == nil || l.Lost {
-			return "", state.ErrLayersMissing
-		}
-		unpacked += l.Unpacked
+	layers := sn.Images().Layers(&image)
+	if slices.ContainsFunc(layers, func(l *state.Blob) bool { return l == nil || l.Lost }) {
+		return "", state.ErrLayersMissing
 	}
-	if unpacked > api.MaxImageBytes {
-		return "", layer.TooLarge(api.MaxImageBytes)
+	image.NeedsHoles, err = checkSize(sn, layers)
+	if err != nil {
+		return "", err
 	}
 	if missing, err := s.blobs.missing(ctx, owner, []string{digest}); len(missing) == 0 {
 		return digest, err

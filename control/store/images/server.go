@@ -54,7 +54,8 @@ func (s *Server) Manifest(ctx context.Context, q *ecsv1.BlobRequest) (*ecsv1.Ima
 	c.RootFS.DiffIDs = nil
 	for _, l := range all.Layers(all.BlobByID(q.GetId())) {
 		c.RootFS.DiffIDs = append(c.RootFS.DiffIDs, l.DiffID)
-		sent := &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID, Unpacked: l.Unpacked, Content: l.Digest, TarBytes: l.TarBytes}
+		sent := &ecsv1.ImageManifest_Layer{Id: l.ID, Bytes: l.Bytes, Digest: l.StoredDigest, DiffId: l.DiffID,
+			Unpacked: l.Unpacked + l.Holes, Holes: l.Holes, Content: l.Digest, TarBytes: l.TarBytes}
 		if sendsPlain(l, q) {
 			sent.Bytes, sent.Digest = l.TarBytes, l.DiffID
 		}

@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"slices"
 
+	"ecs/internal/tarfile/sparse"
 	"ecs/proto/api"
 )
 
@@ -53,6 +54,17 @@ func Noise(name string, size int) Layer {
 	content := make([]byte, size)
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(name))).Read(content)
 	return Of(Tar(name, content))
+}
+
+// Sparse returns a layer with one file of the given length. The file has zeros in the extents of data, and holes
+// elsewhere.
+func Sparse(name string, length int64, data sparse.Map) Layer {
+	var plain bytes.Buffer
+	w := sparse.NewWriter(&plain)
+	_ = w.WriteFileHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644, Size: length}, data)
+	_, _ = w.Write(make([]byte, data.Bytes()))
+	_ = w.Close()
+	return Of(plain.Bytes())
 }
 
 // Write writes the layer, as api.Client.PushLayer wants it.

@@ -35,6 +35,7 @@ type extraction struct {
 	budget    *Budget
 	footprint tarfile.Footprint
 	result    Result
+	scattered scatteredFiles
 	// parent is the directory that contains the previous entry of the tar. Its path has no symbolic links.
 	parent string
 	// dirTimes collects the modification time of each directory in a temporary file, so that the times can be restored
@@ -89,7 +90,7 @@ func (x *extraction) applyAll(ctx context.Context) error {
 	for ctx.Err() == nil {
 		h, data, err := x.entries.Next()
 		if err == io.EOF {
-			return nil
+			return x.scattered.mark("/")
 		}
 		if err == nil {
 			err = x.apply(ctx, h, data)
@@ -127,6 +128,7 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 	case strings.HasPrefix(path.Base(at), whiteoutPrefix):
 		return writeWhiteout(h, at)
 	}
+	x.scattered.note(at, h.Size, data)
 	f := file{Header: h, path: at, data: data, content: x.entries, buffer: x.buffer}
 	if err := f.write(ctx); err != nil || h.Typeflag != tar.TypeDir {
 		return err

@@ -22,6 +22,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
+	"ecs/internal/tarfile/sparse"
 	"ecs/test/fake/layers"
 )
 
@@ -59,7 +60,8 @@ func staysInside(t *testing.T, layer func(outside string) []byte) {
 	sizes, total := map[uint64]int64{}, int64(0)
 	filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() {
-			sizes[info.Sys().(*syscall.Stat_t).Ino] = info.Size()
+			stat := info.Sys().(*syscall.Stat_t)
+			sizes[stat.Ino] = min(stat.Size, stat.Blocks*512)
 		}
 		return nil
 	})
@@ -93,6 +95,7 @@ func TestNoLayerWritesOutsideItsDirectoryOrBeyondItsLimit(t *testing.T) {
 func FuzzLayer(f *testing.F) {
 	f.Add(layers.RandomStack(1, 1)[0])
 	f.Add(layers.File("a", "b").Gzip)
+	f.Add(layers.Sparse("a", 1<<40, sparse.Whole(1)).Gzip)
 	f.Fuzz(func(t *testing.T, layer []byte) { staysInside(t, func(string) []byte { return layer }) })
 }
 
@@ -107,8 +110,10 @@ func TestFormatsAndRefusals(t *testing.T) {
 		return packed.Bytes()
 	}
 	var empty, deep []tar.Header
+	var scattered sparse.Map
 	for i := range 300 {
 		name := strconv.Itoa(i)
+		scattered = append(scattered, sparse.Extent{Offset: int64(i) << 20, Length: 1})
 		empty = append(empty, tar.Header{Name: name})
 		deep = append(deep, tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: strings.Repeat("d"+name+"/", 100)}, tar.Header{Name: name + "/f"})
 	}
@@ -127,6 +132,7 @@ func TestFormatsAndRefusals(t *testing.T) {
 		"a huge attribute":         {layers.Entries(tar.Header{Name: "a", PAXRecords: map[string]string{"SCHILY.xattr.user.a": strings.Repeat("x", 9000)}}), ErrInvalid},
 		"nothing":                  {nil, ErrInvalid},
 		"endless padding":          {layers.Of(make([]byte, 2<<20)).Gzip, ErrTooLarge},
+		"bytes in many blocks":     {layers.Sparse("a", 1<<30, scattered).Gzip, ErrTooLarge},
 		"empty files":              {layers.Entries(empty...), ErrTooLarge},
 		"directories behind links": {layers.Entries(deep[:10]...), ErrTooLarge},
 	} {

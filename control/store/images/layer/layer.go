@@ -20,6 +20,7 @@ import (
 
 	"ecs/internal/tarfile"
 	"ecs/internal/tarfile/packed"
+	"ecs/internal/tarfile/sparse"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -33,6 +34,7 @@ type Layer struct {
 	DiffID       string // of the tar with the trailer
 	StoredDigest string // of all that was written
 	Unpacked     int64  // about how many bytes its files need on a disk
+	Holes        int64  // see state.Blob
 	TarBytes     int64  // see state.Blob
 }
 
@@ -47,7 +49,7 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 		return Layer{}, cmp.Or(source.err, invalid("the layer is not compressed with gzip or zstd"))
 	}
 	plain := &hashed{from: unzipped, sum: sha256.New(), limit: limit}
-	unpacked, err := measure(tar.NewReader(plain), limit)
+	unpacked, holes, err := measure(sparse.NewReader(plain), limit)
 	if err == nil {
 		_, err = io.Copy(io.Discard, plain) // the digest covers the padding at the end
 	}
@@ -60,7 +62,7 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	if err = cmp.Or(source.err, err); err != nil {
 		return Layer{}, err
 	}
-	l := Layer{Digest: digestOf(plain.sum), Unpacked: max(unpacked, plain.size)}
+	l := Layer{Digest: digestOf(plain.sum), Unpacked: max(unpacked, plain.size), Holes: holes}
 	zipped, trailer := packed.NewWriter(to, withZstd), tarfile.Trailer(plain.size, rand.Text())
 	defer zipped.Abandon()
 	if withZstd {
@@ -74,22 +76,24 @@ func Copy(to io.Writer, from io.Reader, limit int64) (Layer, error) {
 	return l, err
 }
 
-// measure reads a tar to its end, and returns the space that it needs on a disk. A sparse file counts with its
-// whole length, because the engine fills its holes.
-func measure(entries *tar.Reader, limit int64) (total int64, err error) {
+// measure reads a tar to its end. It returns the bytes that the files need on a disk, and those of their holes.
+func measure(entries *sparse.Reader, limit int64) (total, holes int64, _ error) {
 	var footprint tarfile.Footprint
 	for {
-		h, err := entries.Next()
+		h, data, err := entries.Next()
 		if err == io.EOF {
-			return total, nil
+			return total, holes, nil
 		} else if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		if strings.HasPrefix(path.Clean(h.Name)+"/", "../") {
-			return 0, invalid(fmt.Sprintf("the layer has the file %.200q, which is outside of the image", h.Name))
+			return 0, 0, invalid(fmt.Sprintf("the layer has the file %.200q, which is outside of the image", h.Name))
 		}
-		if total += footprint.Add(path.Join("/", h.Name), h.Size); total > limit {
-			return 0, TooLarge(limit)
+		if total += footprint.Add(path.Join("/", h.Name), data.OnDisk()); total > limit {
+			return 0, 0, TooLarge(limit)
+		}
+		if h.Typeflag == tar.TypeReg {
+			holes = sparse.AddHoles(holes, data.Holes(h.Size))
 		}
 	}
 }

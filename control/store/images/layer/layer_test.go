@@ -14,6 +14,7 @@ import (
 	"testing/iotest"
 
 	"ecs/control/store/images/layer"
+	"ecs/internal/tarfile/sparse"
 	"ecs/internal/task"
 	"ecs/test/fake/layers"
 )
@@ -76,16 +77,22 @@ func TestBadLayersAreRefused(t *testing.T) {
 	good := layers.Noise("a", 100_000).Gzip
 	flipped := slices.Clone(good)
 	flipped[50_000] ^= 1
+	var scattered sparse.Map
+	for i := range int64(300) {
+		scattered = append(scattered, sparse.Extent{Offset: i << 20, Length: 1})
+	}
 	for code, cases := range map[task.Code]map[string][]byte{
 		task.CodeInvalidImage: {
 			"nothing": nil, "a plain tar": layers.Tar("a", nil), "cut": good[:len(good)-3], "a changed bit": flipped,
 			"garbage at the end": append(slices.Clone(good), "not another member"...), "no tar": layers.Of(bytes.Repeat([]byte("text"), 500)).Gzip,
 			"a cut file": layers.Of(layers.Tar("a", make([]byte, 5000))[:2000]).Gzip, "a name outside": headers(tar.Header{Name: "a/../../b"}),
+			"a hole that no node can make": layers.Sparse("a", 1<<62, nil).Gzip,
 		},
 		task.CodeTooLarge: {
 			"a file, by its header alone": headers(tar.Header{Name: "a", Size: 1<<63 - 1}),
 			"empty files":                 headers(slices.Repeat([]tar.Header{{Name: "a"}}, 257)...),
 			"directories that it implies": headers(tar.Header{Name: strings.Repeat("d/", 300) + "a"}),
+			"bytes in many blocks":        layers.Sparse("a", 1<<30, scattered).Gzip,
 			"zeros after the end":         layers.Of(make([]byte, 2*limit)).Gzip,
 		},
 	} {
@@ -110,6 +117,7 @@ func FuzzCopy(f *testing.F) {
 	f.Add(layers.Tar("a/b", []byte("text")))
 	f.Add(layers.Tar(strings.Repeat("long", 70), nil))
 	f.Add(layers.File("a", "b").Gzip)
+	f.Add(layers.Sparse("a", 1<<40, sparse.Whole(1)).Gzip)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, asTar := checkCopy(t, data)
 		_, asGzip := layer.Copy(io.Discard, bytes.NewReader(data), limit)
