@@ -4341,6 +4341,7 @@ components:
         url: {type: string, description: The URL of the object store. Only operators get this field.}
         problem: {type: string, description: 'Why the responding node could not write, read and delete its last test object. Only operators get this field.'}
         refuses_writes: {type: boolean, description: 'Despite `problem`, the store reads and deletes objects, so it is probably full. Only operators get this field.'}
+        refused_recently: {type: boolean, description: 'The store has refused a write of the responding node in the last 15 minutes. Only operators get this field.'}
         nearly_full: {type: string, description: 'How little space a store in a directory has left, if that is less than a tenth. Only operators get this field.'}
         waiting: {type: integer, description: 'How many results are only on an agent, and wait to be copied to the object store. Only operators get this field.'}
         awaits_sweep: {type: boolean, description: 'The cluster was restored or recovered, and keeps the objects that it does not know until an admin calls `POST /v2/cluster/sweep`. Only operators get this field.'}

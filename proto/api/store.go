@@ -18,6 +18,8 @@ type ObjectStore struct {
 	Problem string `json:"problem,omitempty"`
 	// RefusesWrites means that, despite Problem, the store reads and deletes objects. It is probably full.
 	RefusesWrites bool `json:"refuses_writes,omitempty"`
+	// RefusedRecently means that the store has refused a write of the answering node in the last 15 minutes.
+	RefusedRecently bool `json:"refused_recently,omitempty"`
 	// NearlyFull says how little space a store in a directory has left. It is empty while a tenth is free.
 	NearlyFull string `json:"nearly_full,omitempty"`
 	// Waiting is how many results are only on an agent, and wait to be copied to the store.

@@ -109,6 +109,8 @@ func TestDeletionsFreeAFullFileSystem(t *testing.T) {
 	sandbox := c.prints(t, "run", "-d", "--idle", images.Busybox)
 	c.prints(t, "exec", sandbox, "sh", "-c", "head -c 1000000 /dev/urandom >/data")
 	c.prints(t, "commit", sandbox, "app")
+	c.prints(t, "commit", sandbox, "same")
+	c.answers(t, 0, "images rm same", "while other images")
 	paused := c.prints(t, "run", "-d", "--idle", images.Busybox)
 	c.prints(t, "exec", paused, "touch", "/data")
 	c.prints(t, "pause", paused)

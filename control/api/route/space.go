@@ -29,22 +29,25 @@ func NoteHeldLayers(w http.ResponseWriter, before, after *state.Snapshot, owner,
 	if image == nil {
 		return
 	}
-	if after.Images().Blob(owner, digest) != nil {
-		w.Header().Set(api.HeaderNotice, "the layers stay in the object store, because another image, "+
-			"or an unfinished task or batch, still uses them")
-		return
-	}
+	allUsed := true
 	held := make(map[string]bool) // an image can have a layer twice
-	var bytes int64
+	var heldBytes int64
 	for _, layer := range before.Images().Layers(image) {
-		if layer != nil && !held[layer.ID] && after.Held(task.ID(layer.ID)) {
+		if layer == nil || after.Images().BlobByID(layer.ID) != nil {
+			continue
+		}
+		allUsed = false
+		if !held[layer.ID] && after.Held(task.ID(layer.ID)) {
 			held[layer.ID] = true
-			bytes += layer.Bytes
+			heldBytes += layer.Bytes
 		}
 	}
-	if bytes > 0 {
+	if allUsed {
+		const notice = "the layers stay in the object store while other images, sandboxes, tasks or batches use them"
+		w.Header().Set(api.HeaderNotice, notice)
+	} else if heldBytes > 0 {
 		const notice = "%s of deleted layers stay in the object store until the backups that need them expire " +
 			"(backup_days), or an admin removes those with `ecsctl cluster backup rm`"
-		w.Header().Set(api.HeaderNotice, fmt.Sprintf(notice, api.Size(bytes).Rounded()))
+		w.Header().Set(api.HeaderNotice, fmt.Sprintf(notice, api.Size(heldBytes).Rounded()))
 	}
 }

@@ -45,6 +45,7 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 			v.RefusesWrites = objects.OnlyRefusesWrites(err)
 		}
 		v.NearlyFull = h.Monitor.NearlyFull()
+		v.RefusedRecently = h.Store.RefusedRecently()
 	}
 	return route.WriteJSON(w, http.StatusOK, v)
 }

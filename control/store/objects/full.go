@@ -50,7 +50,8 @@ func (s *Store) noteRefusal() {
 	s.fullUntil = time.Now().Add(fullFor)
 }
 
-func (s *Store) refusedRecently() bool {
+// RefusedRecently reports whether the store has lately refused a write of this node, as a full one does.
+func (s *Store) RefusedRecently() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Now().Before(s.fullUntil)
@@ -93,5 +94,5 @@ func (m *Monitor) NearlyFull() string {
 func (m *Monitor) Full() bool {
 	space := m.Space()
 	lacksBytes := space.LowOnBytes() && space.FreeBytes < ampleBytes
-	return lacksBytes || space.LowOnInodes() || m.store.refusedRecently()
+	return lacksBytes || space.LowOnInodes() || m.store.RefusedRecently()
 }

@@ -37,6 +37,9 @@ func objectStore(s *api.ObjectStore, err error) []Finding {
 	}
 	if s.NearlyFull != "" && !s.RefusesWrites {
 		found = append(found, warn(seeRunbook(fullStoreRunbook), "%s is nearly full: %s", s.URL, s.NearlyFull))
+	} else if s.RefusedRecently && s.Problem == "" {
+		found = append(found, Finding{Severity: Advice, Remedy: seeRunbook(fullStoreRunbook),
+			Detail: s.URL + " accepts a test object, but has refused a write in the last 15 minutes, as a full store does"})
 	}
 	if !s.Enabled {
 		found = append(found, Finding{Severity: Advice, Detail: s.URL + " is not used until the upgrade of the cluster is finalized",

@@ -25,18 +25,19 @@ func TestObjectStoreCheck(t *testing.T) {
 		severity     Severity
 		part, remedy string
 	}{
-		"it works":           {store: api.ObjectStore{Enabled: true, URL: "gs://b"}, severity: OK, part: "written to gs://b"},
-		"none":               {severity: OK, part: "has none"},
-		"an earlier release": {err: fmt.Errorf("ask: %w", &api.Problem{Code: api.CodeNotFound}), severity: OK, part: "has none"},
-		"too low a role":     {err: &api.Problem{Code: api.CodeForbidden}, severity: Warning, part: "not tested", remedy: "role operate"},
-		"no answer":          {err: errors.New("timeout"), severity: Fault, part: "timeout"},
-		"a bucket refuses":   {store: api.ObjectStore{Enabled: true, URL: "s3://b", Problem: "403"}, severity: Fault, part: "403", remedy: "credentials"},
-		"a directory":        {store: api.ObjectStore{Enabled: true, URL: "file:///d", Problem: "read-only"}, severity: Fault, part: "read-only", remedy: "ReadWritePaths"},
-		"a full bucket":      {store: api.ObjectStore{Enabled: true, URL: "s3://b", Problem: "507", RefusesWrites: true}, severity: Fault, part: "is full", remedy: "store is full"},
-		"nearly full":        {store: api.ObjectStore{Enabled: true, URL: "file:///d", NearlyFull: "only 1 of 99"}, severity: Warning, part: "only 1", remedy: "store is full"},
-		"results wait":       {store: api.ObjectStore{Enabled: true, URL: "gs://b", Waiting: 3}, severity: Warning, part: "store: 3"},
-		"after a restore":    {store: api.ObjectStore{Enabled: true, URL: "gs://b", AwaitsSweep: true}, severity: Advice, part: "restored", remedy: "cluster sweep"},
-		"during an upgrade":  {store: api.ObjectStore{URL: "gs://b"}, severity: Advice, part: "finalized"},
+		"it works":             {store: api.ObjectStore{Enabled: true, URL: "gs://b"}, severity: OK, part: "written to gs://b"},
+		"none":                 {severity: OK, part: "has none"},
+		"an earlier release":   {err: fmt.Errorf("ask: %w", &api.Problem{Code: api.CodeNotFound}), severity: OK, part: "has none"},
+		"too low a role":       {err: &api.Problem{Code: api.CodeForbidden}, severity: Warning, part: "not tested", remedy: "role operate"},
+		"no answer":            {err: errors.New("timeout"), severity: Fault, part: "timeout"},
+		"a bucket refuses":     {store: api.ObjectStore{Enabled: true, URL: "s3://b", Problem: "403"}, severity: Fault, part: "403", remedy: "credentials"},
+		"a directory":          {store: api.ObjectStore{Enabled: true, URL: "file:///d", Problem: "read-only"}, severity: Fault, part: "read-only", remedy: "ReadWritePaths"},
+		"a full bucket":        {store: api.ObjectStore{Enabled: true, URL: "s3://b", Problem: "507", RefusesWrites: true}, severity: Fault, part: "is full", remedy: "store is full"},
+		"nearly full":          {store: api.ObjectStore{Enabled: true, URL: "file:///d", NearlyFull: "only 1 of 99"}, severity: Warning, part: "only 1", remedy: "store is full"},
+		"a large write failed": {store: api.ObjectStore{Enabled: true, URL: "s3://b", RefusedRecently: true}, severity: Advice, part: "refused", remedy: "store is full"},
+		"results wait":         {store: api.ObjectStore{Enabled: true, URL: "gs://b", Waiting: 3}, severity: Warning, part: "store: 3"},
+		"after a restore":      {store: api.ObjectStore{Enabled: true, URL: "gs://b", AwaitsSweep: true}, severity: Advice, part: "restored", remedy: "cluster sweep"},
+		"during an upgrade":    {store: api.ObjectStore{URL: "gs://b"}, severity: Advice, part: "finalized"},
 	} {
 		found := objectStore(&c.store, c.err)
 		want(t, name, found, c.severity, c.part)
