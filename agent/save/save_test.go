@@ -118,9 +118,8 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	}
 }
 
-// While a container is being saved, its files are copied to a temporary file. Holes in a sparse file must stay holes
-// there, because they do not count towards the task's disk usage. Otherwise one task could fill the disk that other
-// tasks need.
+// While a container is being saved, its files are copied to a temporary file. A huge file from fallocate must not take
+// its disk space a second time there.
 func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 	want, dir := slices.Concat(zeros, zeros, noise()[:len(zeros)], zeros, zeros, zeros), t.TempDir()

@@ -93,7 +93,8 @@ func (c *cluster) commitWithAKilledAgent(t *testing.T) {
 	b := c.openBox(t, api.TaskRequest{})
 	before, container := b.commit(t, "killed"), c.ContainerOf(t, b.ID())
 	// A file that keeps changing is copied during the freeze.
-	b.sh(t, "truncate -s 30G /slow; sleep 1000 >/dev/null 2>&1 & while touch -c /slow; do sleep 0.1; done >/dev/null 2>&1 &")
+	b.sh(t, "fallocate -l 4G /slow")
+	b.sh(t, "sleep 1000 >/dev/null 2>&1 & while touch -c /slow; do sleep 0.1; done >/dev/null 2>&1 &")
 	ctx, giveUp := context.WithCancel(t.Context())
 	var committing sync.WaitGroup
 	defer committing.Wait()

@@ -192,7 +192,7 @@ func (c *cluster) failedPausesLeaveItRunning(t *testing.T) {
 	if _, err := b.Pause(t.Context()); !errors.Is(err, &api.Problem{Code: api.CodeCannotCommit}) {
 		t.Fatalf("a file that no image can have: got %v", err)
 	}
-	b.sh(t, "pidof sleep && rm /.wh.name && truncate -s 30G /slow")
+	b.sh(t, "pidof sleep && rm /.wh.name && fallocate -l 4G /slow")
 	container := c.ContainerOf(t, b.ID())
 	ctx, giveUp := context.WithCancel(t.Context())
 	var pausing sync.WaitGroup

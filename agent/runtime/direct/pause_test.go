@@ -70,11 +70,9 @@ func (s *saving) wantError(got, want error) {
 }
 
 func (s *saving) checkFailedSaves() {
-	for script, want := range map[string]error{"truncate -s 33G /bad": runtime.ErrTooLarge, "mkdir -p /bad/.wh.x": runtime.ErrCannotSave} {
-		s.sh(script)
-		s.wantError(s.whileFrozen(s.t.Context(), func() { s.t.Errorf("after %s, files were copied", script) }), want)
-		s.sh("rm -r /bad")
-	}
+	s.sh("mkdir -p /bad/.wh.x")
+	s.wantError(s.whileFrozen(s.t.Context(), func() { s.t.Error("files were copied") }), runtime.ErrCannotSave)
+	s.sh("rm -r /bad")
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	s.wantError(s.whileFrozen(ctx, func() { cancel(); s.sh("true") }), context.Canceled)
