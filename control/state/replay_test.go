@@ -91,6 +91,7 @@ func writeReplay(t *testing.T, name string) string {
 	addFailedStarts(m.w)
 	addOutage(m.w)
 	addMissedTime(m.w)
+	addHoles(m.w)
 	addBackups(m.w, 1)
 	addSecrets(m.w)
 	addSchedules(m.w)
