@@ -202,6 +202,17 @@ func TestTheMetadataOfAUFSIsLeftOut(t *testing.T) {
 	b.save()
 }
 
+func TestDeletingAReservedNameOfTheImageLetsTheSaveSucceed(t *testing.T) {
+	b := newBox(t, "redirect_dir=on")
+	b.check(sh(b.dir, "mkdir lower/a/.wh.x; touch "+b.root+"a/.wh.x/new"))
+	_, err := b.files.Save(t.Context(), io.Discard, b.request())
+	if !errors.Is(err, runtime.ErrCannotSave) {
+		t.Fatalf("got %v", err)
+	}
+	b.check(sh(b.root, "rm -r a/.wh.x"))
+	b.save()
+}
+
 func TestHardLinksToSymbolicLinksAndPipesAreWrittenAsLinks(t *testing.T) {
 	b := newBox(t, "redirect_dir=on")
 	b.check(sh(b.root, `echo >target; chmod 600 target; ln -s target link; ln -P link link2

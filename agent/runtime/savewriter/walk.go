@@ -215,9 +215,6 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 	if ctx.Err() != nil || w.omit[e.path] {
 		return context.Cause(ctx)
 	}
-	if err := checkPath(e.path, d.depth+1); err != nil {
-		return err
-	}
 	if w.statOnly {
 		err = unix.Fstatat(d.handle, name, &e.stat, unix.AT_SYMLINK_NOFOLLOW)
 	}
@@ -228,8 +225,15 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 			err = unix.Fstat(e.handle, &e.stat)
 		}
 	}
+	isDeleted := errors.Is(err, unix.ENOENT)
+	if isDeleted && strings.HasPrefix(name, whiteoutPrefix) {
+		return nil // The container has deleted a reserved name of its image. No layer can express that.
+	}
+	if err := checkPath(e.path, d.depth+1); err != nil {
+		return err
+	}
 	switch {
-	case errors.Is(err, unix.ENOENT):
+	case isDeleted:
 		return w.whiteout(d, name)
 	case err != nil:
 		return unreadable(e.path, err)
