@@ -16,14 +16,17 @@ import (
 )
 
 const (
-	// earlyAfter is how long a sandbox must have run before its image is stored. A sandbox that runs only one quick
+	// earlyAfter is the time from a sandbox's placement until its image is stored. A sandbox that runs only one quick
 	// command therefore stores nothing.
 	earlyAfter = 5 * time.Second
-	// earlyFromBytes is the size from which an image is stored early. A first save stores a smaller one within a second.
+	// earlyFromBytes is the size from which an image is stored early. A first save stores a smaller one quickly.
 	earlyFromBytes = 256 << 20
-	// earlyEvery is the shortest time between two uploads of one owner's image. The layers are also kept for that long
+	// earlyEvery is the shortest time between two uploads from one sandbox. The layers are also kept for that long
 	// after the last sandbox of the image has ended, so that a series of short sandboxes needs only one upload.
 	earlyEvery = 5 * time.Minute
+	// earlyAgainAfter replaces earlyEvery once the sandbox of the last upload has ended. Its end may have broken off
+	// that upload, or deleted the layers together with its save.
+	earlyAgainAfter = 15 * time.Second
 	// allEarlyUploads limits the uploads in progress for all owners together.
 	allEarlyUploads = 8
 )
@@ -66,6 +69,7 @@ type ownedImage struct{ owner, image string }
 // earlyImage is what the leader knows about an image that sandboxes without a save have used within earlyEvery.
 type earlyImage struct {
 	usedAt, triedAt time.Time
+	triedFrom       task.AttemptID
 	// uploading is true while a goroutine stores the image. Only that goroutine may then use the fields below.
 	uploading atomic.Bool
 	small     bool
@@ -90,11 +94,13 @@ func (e *earlyImages) run(ctx context.Context) error {
 				continue
 			}
 			image.triedAt = time.Now()
+			image.triedFrom = id
 			image.uploading.Store(true)
 			working.Go(func() {
 				defer image.uploading.Store(false)
-				if err := e.upload(ctx, name.owner, id, image); err != nil && ctx.Err() == nil {
-					e.log.Info("the image of a sandbox could not be stored before its first save", "task", id.Task, "err", err)
+				err := e.upload(ctx, name.owner, id, image)
+				if err != nil && ctx.Err() == nil {
+					e.log.Info("the image of a sandbox could not be stored early", "task", id.Task, "err", err)
 				}
 			})
 		}
@@ -111,8 +117,8 @@ func (e *earlyImages) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// unsavedImages returns the registry images of the sandboxes that wait for their first periodic save. For each image, it
-// returns one attempt from which the image can be read.
+// unsavedImages returns the registry images of the sandboxes that wait for their first periodic save. For each image,
+// it returns one attempt from which the image can be read.
 func unsavedImages(sn *state.Snapshot) map[ownedImage]task.AttemptID {
 	found := make(map[ownedImage]task.AttemptID)
 	for t := range sn.Live() {
@@ -129,7 +135,11 @@ func unsavedImages(sn *state.Snapshot) map[ownedImage]task.AttemptID {
 
 // isDue reports whether an upload of the image should begin now.
 func (i *earlyImage) isDue(sn *state.Snapshot, owner string) bool {
-	if i.uploading.Load() || i.small || time.Since(i.triedAt) < earlyEvery {
+	interval := earlyEvery
+	if savable(sn, i.triedFrom) == nil {
+		interval = earlyAgainAfter
+	}
+	if i.uploading.Load() || i.small || time.Since(i.triedAt) < interval {
 		return false
 	}
 	isMissing := func(digest string) bool { return sn.Images().Blob(owner, digest) == nil }

@@ -105,3 +105,14 @@ func TestAnEarlyUploadLeavesHalfOfTheQuotaFree(t *testing.T) {
 		c.after(time.Minute, 1, 0)
 	})
 }
+
+func TestAnEarlyUploadThatEndsWithItsSandboxIsSoonRepeatedFromAnother(t *testing.T) {
+	withEarlyImages(t, earlyFromBytes, errors.New("the container has ended"), func(t *testing.T, c *earlyCluster) {
+		c.start("ann", "n", 1)
+		c.after(earlyAfter+time.Second, 1, 0)
+		c.killAll()
+		c.start("ann", "other", 1)
+		c.after(2*earlyAfter, 1, 0)
+		c.after(time.Minute, 2, 0)
+	})
+}

@@ -29,9 +29,9 @@ type baseImage struct {
 	about  *ecsv1.SavedBase
 }
 
-// StoreBase stores the image from which a running task was started, as the task's first save would. about is the agent's
-// description of that image. StoreBase returns the digests of the layers, which are unused until a save builds on them.
-// After an error, some of about.Layers may have been stored.
+// StoreBase stores the image from which a running task was started, as the task's first save would. about is the
+// agent's description of that image. StoreBase returns the digests of the layers, which are unused until a save builds
+// on them. After an error, some of about.Layers may have been stored.
 func (c *Committer) StoreBase(ctx context.Context, t *task.Task, about *ecsv1.SavedBase) ([]string, error) {
 	return baseImage{c.Images, c.Agents, t, about}.layersBelow(ctx, nil)
 }
