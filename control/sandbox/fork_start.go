@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ecs/control/sandbox/tunnel"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 )
@@ -56,11 +57,18 @@ func (l *Launcher) awaitCopy(ctx context.Context, t *task.Task) error {
 		return startCommandProblem(t.ForkOf, "the copy was cancelled", "an earlier try of the request has failed")
 	}
 	due := time.Now().Add(StartWithin)
-	if t.OutlivedContainer() || l.awaitRoom(ctx, t) != nil {
+	if t.OutlivedContainer() {
+		return nil
+	}
+	if full := l.awaitRoom(ctx, t); full != nil {
 		return nil
 	}
 	started, err := l.awaitStart(ctx, t, due)
 	if err != nil {
+		return nil
+	}
+	// A repeated request may find a copy that has run for long. Its owner may have worked in it since.
+	if time.Since(started.Live().StartedAt) > tunnel.ReadyWithin {
 		return nil
 	}
 	failed, ok := errors.AsType[*StartError](l.awaitReady(ctx, started))

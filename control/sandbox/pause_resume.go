@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,11 +26,11 @@ type Lifecycle struct {
 
 // Pause pauses an idle task, and returns it when that is done. A sandbox that waits for a node after a resume or a move
 // has its files saved already, so it only leaves the queue. If the sandbox has lost changes, it is kept, but the error
-// has task.CodePaused. If its machine is lost, the pause fails, but the last save is kept.
+// has task.CodePaused. If its machine does not respond, the pause fails, but the last save is kept.
 func (l *Lifecycle) Pause(ctx context.Context, t *task.Task) (*task.Task, error) {
 	paused, err := l.pause(ctx, t)
-	if now := l.State.Snapshot().Task(t.ID); err != nil && now != nil && l.dialer.MachineLost(now) != nil {
-		_ = l.keepLastSave(ctx, now, false) // The caller gets the error of the pause in any case.
+	if isMachineFault(err) {
+		_ = l.keepLastSave(ctx, t.ID, false) // The caller gets the error of the pause in any case.
 	}
 	return unlessLost(paused, err)
 }
@@ -51,7 +52,7 @@ func (l *Lifecycle) Keep(ctx context.Context, t *task.Task) (*task.Task, error) 
 	case !isMachineFault(err):
 		return nil, err
 	}
-	if failed := l.keepLastSave(ctx, now, true); failed != nil {
+	if failed := l.keepLastSave(ctx, t.ID, true); failed != nil {
 		return nil, err
 	}
 	return l.known(t.ID)
@@ -66,7 +67,11 @@ func isMachineFault(err error) bool {
 }
 
 // keepLastSave proposes state.KeepLastSave, and fails if the sandbox has no container or no save.
-func (l *Lifecycle) keepLastSave(ctx context.Context, t *task.Task, pauseLater bool) error {
+func (l *Lifecycle) keepLastSave(ctx context.Context, id task.ID, pauseLater bool) error {
+	t, err := l.known(id)
+	if err != nil {
+		return err
+	}
 	if t.Live() == nil || t.Saved == nil || l.State.Snapshot().LogVersion() < state.LogVersionCallers {
 		return errors.ErrUnsupported
 	}
@@ -132,7 +137,8 @@ func (l *Lifecycle) suspend(ctx context.Context, t *task.Task, cause task.PauseC
 
 // Resume puts a paused task into the queue. If the task is not paused, Resume only makes sure that no earlier request
 // pauses it; see task.Task.NotesResume. deadlineIn is the time from the task's new start to its deadline, and is capped
-// at the run timeout. If deadlineIn is 0, the task's total timeout is used.
+// at the run timeout. If deadlineIn is 0, the task's total timeout is used. If several callers resume the task before
+// it starts, the latest deadline applies.
 func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Duration) (*task.Task, error) {
 	return l.resume(ctx, t, deadlineIn, 0)
 }
@@ -141,16 +147,39 @@ func (l *Lifecycle) Resume(ctx context.Context, t *task.Task, deadlineIn time.Du
 func (l *Lifecycle) resume(ctx context.Context, t *task.Task, deadlineIn time.Duration,
 	ticket uint64) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
-	if err != nil || t.Paused == nil && !t.NotesResume() {
-		return t, err
+	if err == nil && (t.Paused != nil || t.NotesResume()) {
+		t, err = l.proposeResume(ctx, t, deadlineIn, ticket)
 	}
+	if err != nil {
+		return nil, err
+	}
+	wanted := min(cmp.Or(deadlineIn, t.Spec.Timeouts.Total), t.Spec.Timeouts.Run)
+	if !t.IsResuming() || t.ResumeFor >= wanted {
+		return t, nil
+	}
+	if err := l.postponeDeadline(ctx, t, wanted); err != nil {
+		return nil, err
+	}
+	return l.known(t.ID)
+}
+
+// postponeDeadline moves a sandbox's deadline to the given duration from now, or from its start if it is resuming. A
+// later deadline stays.
+func (l *Lifecycle) postponeDeadline(ctx context.Context, t *task.Task, in time.Duration) error {
+	move := state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}
+	return l.Change(ctx, move, "move the deadline of task "+string(t.ID))
+}
+
+// proposeResume proposes state.ResumeSandbox, and returns the task afterwards.
+func (l *Lifecycle) proposeResume(ctx context.Context, t *task.Task, deadlineIn time.Duration,
+	ticket uint64) (*task.Task, error) {
 	if t.State == task.Pending {
 		if err := l.Admission.PermitAgain(t); err != nil {
 			return nil, err
 		}
 	}
-	resume := state.ResumeSandbox{Task: t.ID, After: t.LastAttempt(), For: deadlineIn, Repository: l.Admission.Policy().Registries.RepositoryOf(t.Spec.Image)}
-	resume.Ticket = ticket
+	resume := state.ResumeSandbox{Task: t.ID, After: t.LastAttempt(), For: deadlineIn, Ticket: ticket}
+	resume.Repository = l.Admission.Policy().Registries.RepositoryOf(t.Spec.Image)
 	var submitter access.Principal
 	if key := l.State.Snapshot().Key(t.Submitter()); key != nil {
 		submitter.Limits = key.Limits
@@ -172,7 +201,7 @@ func (l *Lifecycle) ResumeAndWait(ctx context.Context, t *task.Task, in, wait ti
 	t, err := l.Resume(ctx, t, in)
 	// The deadline stays if Resume has just set it, or if it is already as late as the run timeout allows.
 	if err == nil && in > t.ResumeFor && (t.State != task.Running || t.Deadline().Sub(t.Live().PlacedAt) < t.Spec.Timeouts.Run) {
-		err = l.Change(ctx, state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: true}, "move the deadline of task "+string(t.ID))
+		err = l.postponeDeadline(ctx, t, in)
 	}
 	if err != nil {
 		return nil, err

@@ -13,6 +13,9 @@ import (
 	"ecs/proto/api"
 )
 
+// clockSkew is how far the clocks of two machines may differ.
+const clockSkew = 5 * time.Second
+
 // Wake resumes a sandbox, and waits until it is ready. If there is no room, Wake withdraws its resume, so the
 // sandbox stays paused unless another caller has resumed it too. It also stays paused if its start command fails. The
 // errors are those of Lifecycle.Resume, or a *StartError.
@@ -31,7 +34,8 @@ func (l *Launcher) Wake(ctx context.Context, t *task.Task, timeout time.Duration
 	if full := l.awaitRoom(ctx, t); full != nil && l.withdrawResume(ctx, own) {
 		return nil, full
 	}
-	t, err = l.State.AwaitTask(ctx, t, view.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || !t.IsResuming() })
+	resumeIsOver := func(t *task.Task) bool { return t.Ending() || !t.IsResuming() }
+	t, err = l.State.AwaitTask(ctx, t, view.Wait{Until: due}, resumeIsOver)
 	switch {
 	case t == nil || t.Ending():
 		return nil, l.dialer.NotRunning(id, t)
@@ -53,7 +57,8 @@ func (l *Launcher) Wake(ctx context.Context, t *task.Task, timeout time.Duration
 	case start.Failure != "": // the request that has resumed the sandbox decides what becomes of it
 		return nil, &StartError{Cause: NotReadyAgain, Detail: start.Failure}
 	}
-	if timeout < min(atFirst, t.Spec.Timeouts.Run) {
+	othersNeedLonger := !wasPaused || t.Deadline().Sub(l.Admission.Now()) > atFirst+clockSkew
+	if timeout < min(atFirst, t.Spec.Timeouts.Run) && !othersNeedLonger {
 		// If this fails, the sandbox only lives a little longer.
 		_, _ = l.Tasks.MoveDeadline(ctx, state.MoveDeadline{Task: id, Owner: t.Owner, In: timeout})
 	}
@@ -83,7 +88,8 @@ func (l *Launcher) withdrawResume(ctx context.Context, own ownResume) bool {
 	}
 	if withdraw != nil {
 		if err := l.Change(ctx, withdraw, "withdraw the resume of task "+string(own.task)); err != nil {
-			l.Log.WarnContext(ctx, "a sandbox whose resume was refused stays in the queue", "task", own.task, "err", err)
+			l.Log.WarnContext(ctx, "a sandbox whose resume was refused stays in the queue",
+				"task", own.task, "err", err)
 		}
 	}
 	t := l.State.Snapshot().Task(own.task)
@@ -93,8 +99,7 @@ func (l *Launcher) withdrawResume(ctx context.Context, own ownResume) bool {
 // Extend moves a sandbox's deadline to the given duration from now, unless the deadline is already later. It caps the duration at the run
 // timeout instead of failing, because E2B's clients send a timeout whenever they connect.
 func (l *Launcher) Extend(ctx context.Context, t *task.Task, in time.Duration) (*task.Task, error) {
-	const margin = 5 * time.Second // allows for clock skew between machines
-	left := t.Spec.Timeouts.Run - margin
+	left := t.Spec.Timeouts.Run - clockSkew
 	if a := t.Live(); a != nil && !a.StartedAt.IsZero() {
 		left -= l.Admission.Now().Sub(a.StartedAt)
 	}

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 )
 
-// PostE2B makes a call of E2B's API without a body, and returns the status and the body of the response.
-func (cl *Client) PostE2B(ctx context.Context, node *Control, path string) (int, string, error) {
+// PostE2B makes a call of E2B's API, and returns the status and the body of the response. request may be empty.
+func (cl *Client) PostE2B(ctx context.Context, node *Control, path, request string) (int, string, error) {
 	url := fmt.Sprintf("http://%s:%d%s", node.host.Name(), httpPort, path)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(request))
 	if err != nil {
 		return 0, "", err
 	}

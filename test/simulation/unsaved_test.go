@@ -5,10 +5,12 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"ecs/internal/objectstore/storetest"
+	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/simulation"
 )
@@ -27,7 +29,7 @@ func (c stored) wantE2B(status int, box *api.Sandbox, call string) {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(c.T.Context(), time.Minute)
 	defer cancel()
-	got, body, err := c.Client.PostE2B(ctx, c.Leader(), "/sandboxes/"+box.ID()+"/"+call)
+	got, body, err := c.Client.PostE2B(ctx, c.Leader(), "/sandboxes/"+box.ID()+"/"+call, "")
 	if got != status {
 		c.T.Fatalf("%s: got %d %s, %v, want %d", call, got, body, err, status)
 	}
@@ -124,5 +126,42 @@ func TestAPauseKeepsASandboxThatWasResumedOnASilentMachine(t *testing.T) {
 		}
 		c.Net.HealAll()
 		c.must(box.Close(ctx))
+	})
+}
+
+func TestAPauseKeepsTheLastSaveBeforeItsMachineIsDeclaredLost(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		ctx := c.T.Context()
+		box := c.savedBox(api.TaskRequest{})
+		c.Kill(c.Agents[0])
+		status, _ := c.Client.Do(ctx, c.Leader(), http.MethodPost, "/v2/tasks/"+box.ID()+"/pause", "", nil, nil)
+		if node := c.Leader().Snapshot().Node(c.Agents[0].ID()); status < 500 || node.Status == task.Lost {
+			c.T.Fatalf("got the status %d from a node that is %s", status, node.Status)
+		}
+		time.Sleep(2 * time.Hour)
+		if got := c.get(box.ID()); got.Paused == nil {
+			c.T.Errorf("the sandbox is %s: %s", got.Status(), got.Reason)
+		}
+	})
+}
+
+func TestAResumeCancelsARetriedPauseThatHasBegun(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		box := c.savedBox(api.TaskRequest{})
+		c.Net.Isolate(string(c.Agents[0].ID()))
+		c.wantE2B(http.StatusNoContent, box, "pause")
+		var begun atomic.Bool
+		c.store.Fail(func(_ context.Context, _, name string) error {
+			if strings.Contains(name, "image") && !begun.Swap(true) {
+				time.Sleep(3 * time.Second)
+			}
+			return nil
+		})
+		c.Net.HealAll()
+		c.Until(2*time.Minute, "the retry of the pause", begun.Load)
+		c.wantE2B(http.StatusCreated, box, "connect")
+		time.Sleep(time.Minute)
+		c.wantUndisturbed("after the resume", box)
+		c.must(box.Close(c.T.Context()))
 	})
 }

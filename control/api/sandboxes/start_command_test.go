@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+	"time"
 
 	"ecs/control/relay"
 	"ecs/control/state"
@@ -16,10 +17,11 @@ import (
 )
 
 // brokenTemplate returns a running sandbox with auto_resume, whose start command fails in each later container.
-func brokenTemplate(t *testing.T) (*apitest.World, task.ID, string) {
+// Only with the variable ECS_ON_START in env does a fork know of that command beforehand.
+func brokenTemplate(t *testing.T, env string) (*apitest.World, task.ID, string) {
 	w := apitest.NewSandboxWorld(t, apitest.KeepingFiles(new(storetest.Memory)))
 	image := w.Pushed("template", layers.File("a", "a"))
-	id := w.Submitted(`{"image":"` + image.Name + `","idle":true,"auto_resume":true}`)
+	id := w.Submitted(`{"image":"` + image.Name + `","idle":true,"auto_resume":true,"env":["` + env + `"]}`)
 	w.Start(id)
 	w.Helper.Answer(func(c apitest.HelperConn, q sandbox.Request) bool {
 		if q.Name == sandbox.OnStartName {
@@ -32,7 +34,7 @@ func brokenTemplate(t *testing.T) (*apitest.World, task.ID, string) {
 }
 
 func TestACallThroughALaggingNodeReportsAFailedStartCommand(t *testing.T) {
-	w, id, path := brokenTemplate(t)
+	w, id, path := brokenTemplate(t, "A=b")
 	w.Do(http.MethodPost, path+"/fork", "")
 	// The agent no longer has the container, and this node learns of the pause only during the call.
 	refusals := make([]error, 1000)
@@ -56,7 +58,7 @@ func TestACallThroughALaggingNodeReportsAFailedStartCommand(t *testing.T) {
 }
 
 func TestTheFirstCallIntoAForkThatHasWaitedReportsItsStartCommand(t *testing.T) {
-	w, id, path := brokenTemplate(t)
+	w, id, path := brokenTemplate(t, "A=b")
 	forks, err := w.Client().Sandbox(string(id)).Fork(t.Context(), api.ForkRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -68,5 +70,24 @@ func TestTheFirstCallIntoAForkThatHasWaitedReportsItsStartCommand(t *testing.T) 
 		api.CodeStartCommand, "exit code 3")
 	if got := w.Do(http.MethodPost, path+"/exec", echo); got.Status >= http.StatusBadRequest {
 		t.Errorf("the original: got %s", got.Body)
+	}
+}
+
+func TestARepeatedForkDoesNotCancelACopyThatIsBeingRepaired(t *testing.T) {
+	w, _, path := brokenTemplate(t, "ECS_ON_START=false")
+	var first sync.WaitGroup
+	first.Go(func() { _, _ = w.Try(http.MethodPost, path+"/fork", "", api.HeaderIdempotencyKey, "k") })
+	var fork *task.Task
+	apitest.Eventually(t, "the copy", func() bool {
+		fork = w.Snapshot().ByKey(apitest.Alice, "k/fork-1")
+		return fork != nil
+	})
+	attempt := task.AttemptID{Task: fork.ID, Attempt: 1, Epoch: w.Snapshot().Node("a1").Epoch}
+	w.Apply(state.Place{Decisions: []state.Decision{{Task: fork.ID, Attempt: 1, Node: "a1", Epoch: attempt.Epoch}}})
+	w.Apply(state.Progress{AttemptID: attempt, StartedAt: time.Now().Add(-time.Hour)})
+	first.Wait()
+	got := w.Do(http.MethodPost, path+"/fork", "", api.HeaderIdempotencyKey, "k")
+	if got.Status != http.StatusAccepted || w.Snapshot().Task(fork.ID).Ending() {
+		t.Errorf("got %s", got.Body)
 	}
 }

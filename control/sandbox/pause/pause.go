@@ -105,6 +105,9 @@ func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCau
 			return frozen, err
 		},
 		keep: func(f files) error {
+			if cause == task.PauseRequested && s.resumedSince(t) {
+				return errResumed
+			}
 			f.note.Cause = cause
 			if err := s.record(ctx, f.note); err != nil {
 				return err

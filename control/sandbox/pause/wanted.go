@@ -10,6 +10,8 @@ import (
 	"ecs/internal/wait"
 )
 
+var errResumed = &task.Error{Code: task.CodeBusy, Message: "the sandbox was resumed while its pause was being retried"}
+
 // RetryWanted pauses each sandbox that has task.Task.PauseWanted once its machine responds again. It runs on the leader
 // until ctx ends.
 func (s *Service) RetryWanted(ctx context.Context) error {
@@ -23,12 +25,13 @@ func (s *Service) RetryWanted(ctx context.Context) error {
 			if !t.PauseWanted {
 				continue
 			}
-			if _, known := begun.LoadOrStore(t.ID, true); !known {
-				working.Go(func() {
-					defer begun.Delete(t.ID)
-					s.retryWanted(ctx, turns, t.Owner, t.ID)
-				})
+			if _, known := begun.LoadOrStore(t.ID, true); known {
+				continue
 			}
+			working.Go(func() {
+				defer begun.Delete(t.ID)
+				s.retryWanted(ctx, turns, t.Owner, t.ID)
+			})
 		}
 		if wait.Sleep(ctx, findEvery) != nil || wait.Signal(ctx, sn.Watch()) != nil {
 			return ctx.Err()
@@ -40,7 +43,7 @@ func (s *Service) RetryWanted(ctx context.Context) error {
 func (s *Service) retryWanted(ctx context.Context, turns *shares.Pool, owner string, id task.ID) {
 	backoff := wait.Backoff{First: time.Second, Longest: 10 * time.Second}
 	for wanted := true; wanted && backoff.Wait(ctx) == nil; {
-		if turns.Await(ctx, owner, 1) != nil {
+		if err := turns.Await(ctx, owner, 1); err != nil {
 			return
 		}
 		sn := s.State.Snapshot()
@@ -51,4 +54,10 @@ func (s *Service) retryWanted(ctx context.Context, turns *shares.Pool, owner str
 		}
 		turns.Release(owner, 1)
 	}
+}
+
+// resumedSince reports whether a resume has cancelled the wanted pause that an earlier version of a task has.
+func (s *Service) resumedSince(earlier *task.Task) bool {
+	now := s.State.Snapshot().Task(earlier.ID)
+	return earlier.PauseWanted && now != nil && now.IsLive(earlier.LastAttempt()) && !now.PauseWanted
 }

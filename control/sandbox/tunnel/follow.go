@@ -166,7 +166,7 @@ func (s *Dialer) awaitAttempt(ctx context.Context, t *task.Task, due time.Time) 
 	case now.Paused != nil:
 		return now, nil
 	case takesCalls(now):
-		return now, s.MachineLost(now)
+		return now, s.machineLost(now)
 	case err != nil && !errors.Is(err, view.ErrTimeUp):
 		return nil, err
 	case now.Live() != nil && now.Recovery == task.RecoverySought:

@@ -105,12 +105,9 @@ func (s *Dialer) callTo(ctx context.Context, t *task.Task, due time.Time) *helpe
 	return c
 }
 
-// MachineLost returns an error if the leader has declared the task's machine lost. The task itself ends only when its
+// machineLost returns an error if the leader has declared the task's machine lost. The task itself ends only when its
 // lease expires, which may take minutes, because until then the machine may reconnect with the task still running.
-func (s *Dialer) MachineLost(t *task.Task) error {
-	if t.Live() == nil {
-		return nil
-	}
+func (s *Dialer) machineLost(t *task.Task) error {
 	if n := s.State.Snapshot().Node(t.Live().Node); n == nil || n.Status != task.Lost {
 		return nil
 	}
