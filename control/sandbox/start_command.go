@@ -50,7 +50,8 @@ func (l *Launcher) ResumeUntilReady(ctx context.Context, t *task.Task, in, wait 
 	if err != nil || now.State != task.Running {
 		return now, false, err
 	}
-	switch failure, err := l.dialer.AwaitRestart(ctx, before, until); {
+	failure, err := l.dialer.AwaitRestart(ctx, before, until)
+	switch {
 	case errors.Is(err, &api.Problem{Code: api.CodeNotReady}):
 		return now, true, nil
 	case err != nil:

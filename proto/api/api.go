@@ -55,9 +55,6 @@ const (
 	HeaderNotice = "X-ECS-Notice"
 )
 
-// UserAgent is the User-Agent header of Client.
-const UserAgent = "ecs-go"
-
 // States of a task, in order.
 const (
 	StatePending  = "pending"

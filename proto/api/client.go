@@ -365,7 +365,7 @@ func (c *Client) mark(ctx context.Context, req *http.Request) {
 		req.Header.Set(HeaderCID, cid)
 	}
 	req.SetBasicAuth(c.key, c.secret)
-	req.Header.Set("User-Agent", UserAgent) // a cluster keeps large files by default only if Go's own is replaced
+	req.Header.Set("User-Agent", "ecs-go") // a cluster keeps large files by default only if Go's own is replaced
 }
 
 // stream cancels its request's context when it is closed.

@@ -1224,7 +1224,8 @@ paths:
 
         With `wait`, the request also waits for the start command of the sandbox's template. If that command fails
         meanwhile, the sandbox is paused again. If the wait ends first, the response is 202, and you can wait for the
-        command `ecs-on-start` yourself.
+        command `ecs-on-start` yourself. To repair a start command that fails, resume without `wait`. The Go and Python
+        clients always wait for that command themselves.
       parameters:
         - {name: wait, in: query, allowEmptyValue: true, description: 'How long to wait until the sandbox is running, at most 1h. If the parameter has no value, the request waits for 60s.', schema: {$ref: '#/components/schemas/Duration'}}
         - $ref: '#/components/parameters/cid'

@@ -207,9 +207,11 @@ func (s *Sandbox) Follow(ctx context.Context, name string, stdout, stderr io.Wri
 	f.warn = func(text string) { s.client.warnings.note(s.id, text) }
 	for again := s.client.Reconnection(s.id); ; {
 		began, before := time.Now(), f.next
-		resp, err := s.do(ctx, call{method: http.MethodGet, path: commandPath(name) + "/output",
-			header: http.Header{HeaderWarningEvents: {"true"}},
-			query:  url.Values{Stdout: {strconv.FormatInt(f.next[0], 10)}, Stderr: {strconv.FormatInt(f.next[1], 10)}, "reader": {reader}}})
+		query := url.Values{"reader": {reader}}
+		query.Set(Stdout, strconv.FormatInt(f.next[0], 10))
+		query.Set(Stderr, strconv.FormatInt(f.next[1], 10))
+		resp, err := s.do(ctx, call{method: http.MethodGet, path: commandPath(name) + "/output", query: query,
+			header: http.Header{HeaderWarningEvents: {"true"}}})
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,8 @@ func (s *Sandbox) awaitStartCommand(ctx context.Context, before *Task) error {
 		return nil
 	}
 	if before.State == StateRunning { // An earlier failure must not stop a caller who is repairing the sandbox.
-		if start, err := s.Command(ctx, startCommand); err != nil || start.Finished() {
+		start, err := s.Command(ctx, startCommand)
+		if err != nil || start.Finished() {
 			return nil
 		}
 	}

@@ -31,7 +31,8 @@ type warnings struct {
 
 // note handles the warning of one response. text is empty if the response has none.
 func (w *warnings) note(task, text string) {
-	switch isNew := w.replace(task, text); {
+	isNew := w.replace(task, text)
+	switch {
 	case !isNew:
 	case w.warn == nil:
 		slog.Warn(text)

@@ -27,7 +27,7 @@ type assistant struct {
 	server   *exec.Cmd
 	called   []string
 	progress chan *mcp.ProgressNotificationParams // the first few
-	stderr   string                               // a part of what the server is to print; empty if it is to print nothing
+	stderr   string                               // a part of what the server must print; empty: nothing
 }
 
 type toolArgs = map[string]any

@@ -22,7 +22,8 @@ func TestALargeImageIsStoredBeforeTheFirstPauseOfASandboxWithPeriodicSaves(t *te
 		t.Fatal(err)
 	}
 	const mib, compression = 260, 64
-	image, err := registry.NewPusher(hub.Host).Push(t.Context(), "large", layers.Of(busybox), layers.Generated("data", mib, compression))
+	data := layers.Generated("data", mib, compression)
+	image, err := registry.NewPusher(hub.Host).Push(t.Context(), "large", layers.Of(busybox), data)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,5 +46,6 @@ func TestALargeImageIsStoredBeforeTheFirstPauseOfASandboxWithPeriodicSaves(t *te
 	if left := unusedBytes(); left != 0 {
 		t.Errorf("the pause has not used %d bytes of the layers that were stored early", left)
 	}
-	c.Script(t, `ecsctl resume $BOX >/dev/null; ecsctl exec $BOX ls /new /data/sums`, "BOX="+box.ID()).Prints(t, "/data/sums\n/new\n")
+	c.Script(t, `ecsctl resume $BOX >/dev/null; ecsctl exec $BOX ls /new /data/sums`, "BOX="+box.ID()).
+		Prints(t, "/data/sums\n/new\n")
 }

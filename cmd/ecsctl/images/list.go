@@ -52,7 +52,8 @@ func imagesList(e *cli.Env) *cobra.Command {
 		return l, nil
 	}, func(l *listing) error {
 		if l.UnusedBytes > 0 {
-			defer e.Say("layers of unfinished pushes and of unsaved sandboxes take %s; `ecsctl images prune` removes them", cli.BytesText(l.UnusedBytes))
+			defer e.Say("layers of unfinished pushes and of unsaved sandboxes take %s; "+
+				"`ecsctl images prune` removes them", cli.BytesText(l.UnusedBytes))
 		}
 		if l.ofNodes {
 			if err := printOfNodes(e, &l.ImageList); err != nil || len(l.Stored) == 0 {

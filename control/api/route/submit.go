@@ -107,3 +107,8 @@ func (e *Env) Fork(r *Request, t *task.Task, count int, deadlineIn time.Duration
 	r.Details = []slog.Attr{slog.Any("forks", ids)}
 	return copies, err
 }
+
+// IsOwnClient reports whether a request comes from ecsctl, or from the Go or Python client, of any release.
+func IsOwnClient(r *http.Request) bool {
+	return r.UserAgent() == "ecs-go" || r.UserAgent() == "ecs-python"
+}

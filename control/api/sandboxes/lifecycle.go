@@ -94,8 +94,9 @@ func (h Saving) resume(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	var starting bool
-	// The Go client waits for a start command by itself, and `ecsctl resume --ignore-start` relies on that.
-	if wait == 0 || r.UserAgent() == api.UserAgent {
+	// ECS's own clients check a start command by themselves. Their request is the same if their caller ignores that
+	// command, as with `ecsctl resume --ignore-start`, and those of release 1.4.0 have no other way into the sandbox.
+	if wait == 0 || route.IsOwnClient(r.Request) {
 		t, err = h.Sandboxes.Lifecycle.ResumeAndWait(r.Context(), t, in, wait)
 	} else {
 		t, starting, err = h.Sandboxes.Launcher.ResumeUntilReady(r.Context(), t, in, wait)

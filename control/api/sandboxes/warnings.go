@@ -32,10 +32,12 @@ func (h *Resource) warningOf(t *task.Task) string {
 // setWarning makes the header api.HeaderWarning of a response agree with the current state of a task.
 func (h *Resource) setWarning(w http.ResponseWriter, id task.ID) {
 	w.Header().Del(api.HeaderWarning)
-	if t := h.State.Snapshot().Task(id); t != nil {
-		if warning := h.warningOf(t); warning != "" {
-			w.Header().Set(api.HeaderWarning, warning)
-		}
+	t := h.State.Snapshot().Task(id)
+	if t == nil {
+		return
+	}
+	if warning := h.warningOf(t); warning != "" {
+		w.Header().Set(api.HeaderWarning, warning)
 	}
 }
 

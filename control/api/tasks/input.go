@@ -166,7 +166,7 @@ func (h *Resource) forward(r *route.Request, t *task.Task, body *route.Body, tar
 
 // patienceOf returns how long a request may wait before its files are read.
 func patienceOf(r *http.Request) time.Duration {
-	if ours := r.UserAgent() == "ecs-go" || r.UserAgent() == "ecs-python"; ours && r.Header.Get("Expect") == "" {
+	if route.IsOwnClient(r) && r.Header.Get("Expect") == "" {
 		return readyWithinIfSending
 	}
 	return readyWithin

@@ -385,30 +385,38 @@ class Sandbox:
             return None
         return Pause(*(record["paused"].get(field.name, "") for field in dataclasses.fields(Pause)))
 
-    def resume(self, *, deadline: Duration | None = None) -> None:
+    def resume(self, *, deadline: Duration | None = None, ignore_start: bool = False) -> None:
         """Start a paused sandbox again with its files, and return when the sandbox accepts commands.
 
         `deadline` counts from the new start, and is by default the duration with which the sandbox was opened. If the
         sandbox can't start, it keeps its files, and Paused is raised. If the start command of its template fails, it is
-        paused again, and Conflict is raised. If the sandbox is already running, the call can only make the deadline
-        later.
+        paused again, and Conflict is raised. `ignore_start` lets you in to repair that. If the sandbox is already
+        running, the call can only make the deadline later.
         """
-        first = record = self._transport.call(self._json("/resume", _deadline_in(deadline)), hold=_QUIET_WAIT)
-        because = first.get("waiting_because")
-        if first["state"] == "running" and not because:
-            return
-        if first["state"] != "running":
-            if because:
+        request = self._json("/resume", _deadline_in(deadline))
+        before = None if ignore_start else self.task.status()
+        record = self._transport.call(request, hold=_QUIET_WAIT)
+        if record["state"] != "running":
+            if because := record.get("waiting_because"):
                 logging.getLogger("ecs").warning("the sandbox %s waits: %s", self.id, because)
             record = self.task._await_start()  # a repeated request would undo a pause that has come in between
         if paused := record.get("paused"):
             raise self._conflict("paused", f"is paused again: {paused.get('reason') or 'another call has paused it'}")
         if record["state"] == "finished":
             raise self._conflict("not_running", f"has ended as {record['outcome']}")
-        if failure := start_failure(self._transport, self.id, first.get("spec", {}).get("image", "")):
+        if before is not None:
+            self._await_start_command(before)
+
+    def _await_start_command(self, before: dict[str, Any]) -> None:
+        """Raise Conflict if the start command fails. `before` is the task as it was before the resume."""
+        failure = start_failure(self._transport, self.id, before)
+        if not failure:
+            return
+        outlook = "runs with its files"
+        if before.get("paused"):  # otherwise the call that has resumed the sandbox decides what becomes of it
             self.pause()  # the caller stops at the error, so the deadline would otherwise delete the files
-            repair = f"is paused again with its files, and `ecsctl resume --ignore-start {self.id}` lets you repair it"
-            raise self._conflict("start_command_failed", f"{repair}. Its start command has failed: {failure}")
+            outlook = "is paused again with its files, and `resume(ignore_start=True)` lets you in to repair it"
+        raise self._conflict("start_command_failed", f"{outlook}. Its start command has failed: {failure}")
 
     def fork(
         self, count: int = 1, *, deadline: Duration | None = None, idempotency_key: str | None = None

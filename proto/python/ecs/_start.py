@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from ._command import Command
 from ._errors import NotFound, WaitTimeout
 from ._result import last_lines, printable
@@ -11,12 +13,19 @@ _NAME = "ecs-on-start"
 _READY_WITHIN = 60.0  # longer than the ready command of a template may take
 
 
-def start_failure(transport: Transport, task: str, image: str) -> str:
-    """Wait for the start command in a running sandbox, and return why the command has failed, or an empty string."""
-    if not image.startswith("ecs.internal/"):
+def start_failure(transport: Transport, task: str, before: dict[str, Any]) -> str:
+    """Wait for the start command after a resume, and return why the command has failed, or an empty string.
+
+    `before` is the task as it was before the resume. A failure that came before the resume does not count, because the
+    caller may be repairing the sandbox.
+    """
+    if not before.get("spec", {}).get("image", "").startswith("ecs.internal/"):
         return ""
+    command = Command(transport, task, _NAME)
     try:
-        result = Command(transport, task, _NAME).wait(_READY_WITHIN)
+        if before["state"] == "running" and command.status()["state"] == "finished":
+            return ""
+        result = command.wait(_READY_WITHIN)
     except NotFound:  # most images have no such command
         return ""
     except WaitTimeout:

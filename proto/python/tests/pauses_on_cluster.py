@@ -48,6 +48,10 @@ class Pauses(Case):
                 box.pause()
                 self.assertRaisesRegex(ecs.Conflict, "paused again(.|\n)*exit code 7", box.resume)
                 self.assertTrue(box.task.status().get("paused"))
+                box.resume(ignore_start=True)  # this is also the request of release 1.4.0
+                box.command("ecs-on-start").wait(60)
+                box.resume(deadline=7200)
+                self.assertTrue(box.run("rm /broken").ok)
 
     def test_a_large_input_does_not_stall_on_output(self) -> None:
         data = os.urandom(4 << 20)

@@ -26,10 +26,11 @@ class Pauses(Case):
     def test_a_resume_that_fails_late(self) -> None:
         paused = json.dumps({"state": "pending", "paused": {"reason": "no room"}})
         events = answer(f"id: 1\nevent: state\ndata: {paused}\n\n".encode())
-        node = self.node(ACCEPTED, events, answer(paused.encode()))
+        before = answer(paused.encode())
+        node = self.node(before, ACCEPTED, events, before)
         self.assertRaisesRegex(ecs.Paused, "no room", self.client(node).find_sandbox("t1").resume)
-        self.assertEqual([request.method for request in node.seen], ["POST", "GET", "GET"])
-        self.client(self.node(ACCEPTED, events, answer({"state": "running"}))).find_sandbox("t1").resume()
+        self.assertEqual([request.method for request in node.seen], ["GET", "POST", "GET", "GET"])
+        self.client(self.node(before, ACCEPTED, events, answer({"state": "running"}))).find_sandbox("t1").resume()
 
     def test_a_command_that_was_cut_off_is_neither_repeated_nor_killed(self) -> None:
         node = self.node(answer({"state": "running"}, 202), problem(409, "restarted"))

@@ -50,7 +50,7 @@ class Sandboxes(Case):
         ] + [{"state": "running"}]
         events = "".join(f"id: 1\nevent: state\ndata: {json.dumps(state)}\n\n" for state in states)
         with self.assertLogs("ecs") as logs:
-            self.box(answer({"state": "assigned"}), answer(events.encode())).resume()
+            self.box(answer({"state": "assigned"}), answer(events.encode())).resume(ignore_start=True)
         said = "WARNING:ecs:the sandbox t1 waits for its image: {}.0 MiB of 20.0 MiB"
         self.assertEqual(logs.output, [said.format(2), said.format(12)])
 

@@ -239,7 +239,8 @@ func (b *largeBench) openAndWork(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return expectHi(ctx, b.box, "sh", "-c", fmt.Sprintf("sleep %.0f; echo hi | tee /new", b.job.WorkBeforePause.Seconds()))
+	script := fmt.Sprintf("sleep %.0f; echo hi | tee /new", b.job.WorkBeforePause.Seconds())
+	return expectHi(ctx, b.box, "sh", "-c", script)
 }
 
 // deleteSandbox ends the latest sandbox. Its stored image goes with it, so the next pause is a first pause again.

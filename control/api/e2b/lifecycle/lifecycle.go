@@ -83,7 +83,8 @@ type lifecycle struct {
 }
 
 func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
-	s := Sandbox{ID: string(t.ID), Template: templates.ID(t.Spec.Image), StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: h.metadata(t),
+	s := Sandbox{ID: string(t.ID), Template: templates.ID(t.Spec.Image), StartedAt: t.SubmittedAt,
+		EndAt: t.Deadline(), Metadata: h.metadata(t),
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
 		Internet: t.Spec.Network == task.NetworkEgress || len(t.Spec.AllowHosts) > 0,
 		State:    stateRunning, ClientID: "ecs", EnvdVersion: e2b.EnvdVersion, Domain: h.domain(r)}
