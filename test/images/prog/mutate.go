@@ -23,6 +23,9 @@ const (
 	deepest = 1000
 	// leftAlone is the owner of files that are not changed again.
 	leftAlone = 7
+	// largeHole is the size of a sparse file whose hole has to survive. When overlayfs copies a file of the image, it
+	// fills up to 1 MiB after each piece of data.
+	largeHole = 4 << 20
 	// keepDirectories is a variable. If it is set, no directory is renamed.
 	keepDirectories = "KEEP_DIRECTORIES"
 )
@@ -31,15 +34,17 @@ const (
 var names = []string{"a", "b", "c", "d", "e", ".hidden", "with space", "line\nbreak", "ünï", "\xff\xfe", strings.Repeat("long", 30)}
 
 // mutate SEED COUNT DIR... makes that many random changes below the directories. It needs Docker's default capabilities.
-func mutate(args []string) error { return change(args, io.Discard) }
+func mutate(args []string) error { return change(args, io.Discard, false) }
 
-// trace is like mutate, but prints the result of each try.
+// trace is like mutate, but also makes large holes, and prints the result of each try. It leaves out the long name,
+// because overlayfs cannot move a directory of the image if its path has more than 256 bytes.
 func trace(args []string) error {
+	names = names[:len(names)-1]
 	out := bufio.NewWriter(os.Stdout)
-	return errors.Join(change(args, out), out.Flush())
+	return errors.Join(change(args, out, true), out.Flush())
 }
 
-func change(args []string, results io.Writer) error {
+func change(args []string, results io.Writer, largeHoles bool) error {
 	var seed, count uint64
 	if _, err := fmt.Sscan(strings.Join(args, " "), &seed, &count, new(string)); err != nil {
 		return err
@@ -47,6 +52,9 @@ func change(args []string, results io.Writer) error {
 	m := mutator{Rand: rand.New(rand.NewPCG(seed, 0)), roots: args[2:]}
 	m.inGVisor = inGVisor()
 	changes := m.changes()
+	if largeHoles {
+		changes = append(changes, func() error { return os.Truncate(m.file(), largeHole) })
+	}
 	var last error
 	// Many choices make no sense, such as a hard link into a volume, and the kernel refuses them.
 	for tries := uint64(0); count > 0; tries++ {
@@ -60,7 +68,11 @@ func change(args []string, results io.Writer) error {
 		}
 		chosen := m.IntN(len(changes))
 		last = changes[chosen]()
-		fmt.Fprintf(results, "%d: %q\n", chosen, fmt.Sprint(last))
+		result := fmt.Sprint(last)
+		if m.inGVisor && last != nil {
+			result = "failed" // If several errors apply, gVisor's choice depends on what it has cached.
+		}
+		fmt.Fprintf(results, "%d: %q\n", chosen, result)
 		if last == nil {
 			count--
 		}
@@ -153,6 +165,9 @@ func (m *mutator) write(path string, flags int) error {
 
 func (m *mutator) link() error {
 	file := m.one(m.found[0], m.found[fs.ModeSymlink], m.found[fs.ModeNamedPipe])
+	if isInVolume(file) {
+		file = m.file()
+	}
 	if m.inGVisor { // it would show a later change under only one of the names
 		if err := os.Lchown(file, leftAlone, -1); err != nil {
 			return err
@@ -192,9 +207,9 @@ func (m *mutator) changes() []func() error {
 		func() error { return m.setTime(m.dir()) },
 		func() error { return syscall.Setxattr(m.file(), capabilityXattr, fileCapability(m.IntN(31)), 0) },
 		func() error { return syscall.Setxattr(m.file(), userXattr, fmt.Append(nil, m.Uint32()), 0) },
-		func() error { return syscall.Mknod(m.place(), syscall.S_IFSOCK|0o644, 0) },
 	}
-	if !m.inGVisor { // gVisor keeps named pipes in its memory
+	if !m.inGVisor { // gVisor keeps sockets and named pipes in its memory
+		all = append(all, func() error { return syscall.Mknod(m.place(), syscall.S_IFSOCK|0o644, 0) })
 		all = append(all, func() error { return syscall.Mkfifo(m.place(), 0o640) })
 	}
 	return all

@@ -66,6 +66,14 @@ func describe(path string, first map[[2]uint64]string) (string, error) {
 	return fmt.Sprintf("%s %d bytes, %08x\n", line, len(content), crc32.ChecksumIEEE(content)), err
 }
 
+// isInVolume reports whether a file is in a volume that Docker Engine has mounted. When the engine copies an image's
+// files there, it loses holes, the times of directories, and the hard links of symbolic links and named pipes.
+func isInVolume(path string) bool {
+	var top, parent syscall.Stat_t
+	err := errors.Join(syscall.Stat("/", &top), syscall.Stat(filepath.Dir(path), &parent))
+	return err == nil && parent.Dev != top.Dev
+}
+
 // inodes DIR... prints what tree leaves out about the files below the directories: the number of names of each file,
 // the first of them, whether the file is sparse, and the times that mutate has given to directories.
 func inodes(roots []string) (err error) {
@@ -75,8 +83,9 @@ func inodes(roots []string) (err error) {
 		if err = errors.Join(err, syscall.Lstat(path, &st)); err != nil || d.Type() == fs.ModeSocket {
 			return err
 		}
+		inVolume := isInVolume(path)
 		if d.IsDir() {
-			if !slices.Contains(roots, path) && st.Mtim.Nano() < chosenTimes {
+			if !inVolume && !slices.Contains(roots, path) && st.Mtim.Nano() < chosenTimes {
 				fmt.Fprintf(out, "%q time=%d\n", path, st.Mtim.Nano())
 			}
 			return nil
@@ -88,8 +97,8 @@ func inodes(roots []string) (err error) {
 		if inGVisor() {
 			st.Nlink = 0 // gVisor goes on counting a name that was deleted.
 		}
-		mostlyHoles := st.Size > 256<<10 && st.Blocks*512 < st.Size/2
-		fmt.Fprintf(out, "%q is %q, names=%d, holes=%t\n", path, first[inode], st.Nlink, mostlyHoles)
+		hasHoles := !inVolume && st.Size >= largeHole && st.Blocks*512 < st.Size
+		fmt.Fprintf(out, "%q is %q, names=%d, holes=%t\n", path, first[inode], st.Nlink, hasHoles)
 		return nil
 	}
 	for _, root := range roots {
