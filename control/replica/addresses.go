@@ -32,8 +32,19 @@ func (b *addressBook) send(id raft.ServerID, configured raft.ServerAddress,
 	return addr, nil
 }
 
-// choose never returns a configured address that another node has taken over. Raft does not check who responds, so it
-// would count that node's vote twice.
+// checkResponder returns an error if a response comes from another node than the peer. Raft does not check that, so it
+// would count a node that has taken over the peer's address twice. Releases up to 1.4.0 leave the ID out of their
+// responses to heartbeats, which neither elect a leader nor commit an entry.
+func checkResponder(peer raft.ServerID, response raft.RPCHeader) error {
+	responder := raft.ServerID(response.ID)
+	if responder != "" && responder != peer {
+		return fmt.Errorf("control node %s has responded instead of %s", responder, peer)
+	}
+	return nil
+}
+
+// choose never returns a configured address that another node has taken over. That may be this node itself, and a
+// leader steps down when it gets its own request.
 func (b *addressBook) choose(id raft.ServerID, configured raft.ServerAddress) (raft.ServerAddress, error) {
 	if b.announced == nil {
 		return configured, nil
@@ -62,7 +73,10 @@ func (b *addressBook) choose(id raft.ServerID, configured raft.ServerAddress) (r
 func (t *transport) RequestPreVote(id raft.ServerID, configured raft.ServerAddress,
 	q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 	_, err := t.addresses.send(id, configured, func(addr raft.ServerAddress) error {
-		return t.NetworkTransport.RequestPreVote(id, addr, q, a)
+		if err := t.NetworkTransport.RequestPreVote(id, addr, q, a); err != nil {
+			return err
+		}
+		return checkResponder(id, a.RPCHeader)
 	})
 	return err
 }
@@ -71,7 +85,10 @@ func (t *transport) RequestPreVote(id raft.ServerID, configured raft.ServerAddre
 func (t *transport) RequestVote(id raft.ServerID, configured raft.ServerAddress,
 	q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
 	_, err := t.addresses.send(id, configured, func(addr raft.ServerAddress) error {
-		return t.NetworkTransport.RequestVote(id, addr, q, a)
+		if err := t.NetworkTransport.RequestVote(id, addr, q, a); err != nil {
+			return err
+		}
+		return checkResponder(id, a.RPCHeader)
 	})
 	return err
 }
@@ -97,7 +114,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, configured raft.ServerAddress,
 // Move changes the address of a node in the configuration, and does nothing if the node is not in it.
 //
 // Raft refuses two nodes with one address, and nodes may have exchanged theirs. A node that is still listed at addr
-// therefore gets a placeholder, until it asks for its own move.
+// therefore gets a placeholder, until it asks for its own move. Move fails if that node still runs at addr.
 func (t *Turn) Move(id, addr string) error {
 	if _, listed := t.up.member(raft.ServerID(id)); !listed {
 		return nil
@@ -106,9 +123,21 @@ func (t *Turn) Move(id, addr string) error {
 		if string(s.Address) != addr || string(s.ID) == id {
 			continue
 		}
+		if t.up.runsAt(s.ID, addr) {
+			return fmt.Errorf("move %s to %s: control node %s runs at that address", id, addr, s.ID)
+		}
 		if err := t.Add(string(s.ID), "unknown-"+string(s.ID)); err != nil {
 			return err
 		}
 	}
 	return t.Add(id, addr)
+}
+
+// runsAt reports whether this node, as the leader, knows that a node is at an address now.
+func (up *running) runsAt(id raft.ServerID, addr string) bool {
+	if id == up.self {
+		return string(up.transport.LocalAddr()) == addr
+	}
+	contact, known := up.contact(id)
+	return known && contact.Addr == addr && contact.Heard < failedAfter
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -66,6 +67,37 @@ func TestANodeAtTheOldAddressOfAPeerDoesNotVoteForThatPeer(t *testing.T) {
 		time.Sleep(time.Minute)
 		if alone := c.nodes[0].node; alone.Term() != term {
 			t.Errorf("the term has risen from %d to %d, so the node has counted its own pre-vote twice", term, alone.Term())
+		}
+	})
+}
+
+// Until gossip has the new addresses, only its responses show that a node is not the peer that was there before.
+func TestANodeAtTheOldAddressOfAPeerDoesNotRespondForThatPeer(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *cluster) {
+		leader := c.leader()
+		gone := c.follower(leader)
+		goneID := gone.name
+		gone.stop()
+		c.tune = func(cfg *Config) { cfg.ID = "other" }
+		gone.restart()
+		time.Sleep(time.Minute)
+		if contact, _ := leader.node.Contact(goneID); contact.Heard < time.Minute && contact.Addr != "" {
+			t.Errorf("got %+v, so the leader counts the responses of another node", contact)
+		}
+	})
+}
+
+func TestANodeCannotMoveToTheAddressOfOneThatRuns(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *cluster) {
+		leader := c.leader()
+		c.settled()
+		mover := c.follower(leader).name
+		before := leader.node.Voters()
+		for _, v := range before {
+			err := leader.node.Reconfigure(t.Context(), func(turn *Turn) error { return turn.Move(mover, v.Addr) })
+			if after := leader.node.Voters(); !slices.Equal(after, before) {
+				t.Fatalf("move %s to the address of %s: got %+v and the error %v", mover, v.ID, after, err)
+			}
 		}
 	})
 }

@@ -17,7 +17,8 @@ func TestRepeatedRequestsAfterASnapshotDoNoHarm(t *testing.T) {
 	follower := unbootstrapped(t, 1)[0]
 	l := listen(t)
 	stream := &gate{StreamLayer: NewTLSStream(l, l.Addr().String(), nil, follower.cert.DialFunc(pki.RoleControl)), store: state.NewStore(state.Limits{})}
-	leader := newTransport(stream, Timing{RPCTimeout: time.Minute}, newHCLogger(logger(t, "leader")), func(uint64) bool { return true }, nil)
+	leader := newTransport("leader", stream, Timing{RPCTimeout: time.Minute}, newHCLogger(logger(t, "leader")),
+		func(uint64) bool { return true }, nil)
 	leader.awaitDisk = func(uint64, <-chan struct{}) error { return nil }
 	defer leader.closeAll()
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte(l.Addr().String())}

@@ -14,15 +14,16 @@ import (
 // still acts as the leader. It appends an entry with the new leader's term, nobody can tell that
 // entry from the right one, and the replicas differ (hashicorp/raft issue 695).
 type inbox struct {
+	self     raft.ServerID
 	requests chan raft.RPC
 	follows  func(term uint64) bool // whether this node is a follower in that term
 	closing  <-chan struct{}
 	lastBeat atomic.Pointer[time.Time] // when heartbeat last answered by itself
 }
 
-func newInbox(follows func(term uint64) bool, closing <-chan struct{}) *inbox {
+func newInbox(self raft.ServerID, follows func(term uint64) bool, closing <-chan struct{}) *inbox {
 	// The buffer keeps a heartbeat while the main goroutine is busy for a moment.
-	in := &inbox{requests: make(chan raft.RPC, beatsPerTimeout), follows: follows, closing: closing}
+	in := &inbox{self: self, requests: make(chan raft.RPC, beatsPerTimeout), follows: follows, closing: closing}
 	in.lastBeat.Store(new(time.Time))
 	return in
 }
@@ -61,7 +62,8 @@ func (in *inbox) heartbeat(rpc raft.RPC) {
 	case in.requests <- raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}:
 	default: // The queue is full. The requests in it restart the timer too, so the copy is dropped.
 	}
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: q.ProtocolVersion}, Term: q.Term, Success: true}, nil)
+	header := raft.RPCHeader{ProtocolVersion: q.ProtocolVersion, ID: []byte(in.self)}
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: q.Term, Success: true}, nil)
 }
 
 // Consumer implements raft.Transport.

@@ -128,7 +128,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) start(stores *Stores, log *parallelLog, admission *state.IncarnationID) (*running, error) {
 	logger := newHCLogger(n.cfg.Logger)
 	up := &running{self: raft.ServerID(n.cfg.ID), started: time.Now(), turn: make(chan struct{}, 1)}
-	up.transport = newTransport(n.gate, n.cfg.Timing, logger, func(term uint64) bool {
+	up.transport = newTransport(up.self, n.gate, n.cfg.Timing, logger, func(term uint64) bool {
 		up := n.raft.up.Load()
 		return up != nil && up.leads(term)
 	}, func(term uint64) bool {

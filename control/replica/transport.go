@@ -73,7 +73,8 @@ type peer struct {
 	wake        chan struct{}             // for notifyCommits
 }
 
-func newTransport(stream StreamLayer, timing Timing, logger hclog.Logger, leads, follows func(term uint64) bool) *transport {
+func newTransport(self raft.ServerID, stream StreamLayer, timing Timing, logger hclog.Logger,
+	leads, follows func(term uint64) bool) *transport {
 	t := &transport{leads: leads, closing: make(chan struct{}), beat: timing.HeartbeatTimeout / beatsPerTimeout, start: time.Now()}
 	t.mu.peers = make(map[raft.ServerID]*peer)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -84,7 +85,7 @@ func newTransport(stream StreamLayer, timing Timing, logger hclog.Logger, leads,
 		Timeout:         timing.RPCTimeout,
 		Logger:          logger,
 	})
-	t.inbox = newInbox(follows, t.closing)
+	t.inbox = newInbox(self, follows, t.closing)
 	t.workers.Go(func() { t.inbox.forward(t.NetworkTransport.Consumer()) })
 	return t
 }
@@ -96,7 +97,10 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *
 	}
 	number, sent := t.requests.Add(1), time.Now()
 	reached, err := t.addresses.send(id, addr, func(at raft.ServerAddress) error {
-		return t.NetworkTransport.AppendEntries(id, at, q, a)
+		if err := t.NetworkTransport.AppendEntries(id, at, q, a); err != nil {
+			return err
+		}
+		return checkResponder(id, a.RPCHeader)
 	})
 	if err != nil {
 		return err
