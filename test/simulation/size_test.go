@@ -130,6 +130,8 @@ func TestLeaveIsCalledOffWhenTheClusterComesToNeedTheNode(t *testing.T) {
 		for _, n := range c.Controls {
 			if n != leader {
 				others = append(others, n)
+				// A cluster starts with a majority, and would refuse the leave at once without its third node.
+				c.Until(time.Minute, "the follower is ready", n.Ready)
 			}
 		}
 		for _, leaving := range []*simulation.Control{others[0], leader} {
