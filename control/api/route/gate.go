@@ -31,7 +31,7 @@ func (g *Gate) RefuseWhileBehind() error {
 	}
 	return &api.Problem{Code: api.CodeNoLeader, Detail: "this control node has found no leader since it started, so it can't check " +
 		"credentials; try again or use another node. A leader needs a majority of the control nodes, " +
-		"and `ecsctl doctor`, run as root on one of them, says what is missing"}
+		"and each one's health check (/readyz) says what is missing and where its log ends"}
 }
 
 // Check returns the principal of a key. Unless this node remembers the secret from an earlier check, the request counts
