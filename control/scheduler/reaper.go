@@ -21,6 +21,8 @@ const (
 	maxReapInterval = 10 * time.Second
 	// outageGap is the time between two checks above which the leader must have stood still, as on a suspended laptop.
 	outageGap = 6 * maxReapInterval
+	// latePauseWithin is how long the pause of a sandbox that is overdue after an outage may take, besides its lease.
+	latePauseWithin = 5 * time.Minute
 )
 
 // Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
@@ -111,6 +113,8 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now, upSince ti
 		case t.State == task.Finished:
 			old = append(old, t.ID)
 		case t.PausesAtDeadline(): // package pause acts on it
+		case t.PauseWanted && t.Overdue(upSince) && now.Sub(upSince) < t.Spec.Lease+latePauseWithin:
+			// The deadline has passed during an outage. Package pause saves the sandbox if its agent returns.
 		case s.awaitsClaim(sn, t, now):
 		case t.Recovery == task.RecoverySought && t.RunsOnce():
 			held = append(held, t.ID)
@@ -137,11 +141,19 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now, upSince ti
 	propose(len(again), state.Resume{Tasks: again}, "retry tasks after their backoff")
 	propose(len(old), state.Forget{Tasks: old}, "remove finished tasks")
 	for _, id := range late {
-		t := sn.Task(id)
-		missed := t.Paused != nil && t.Expires().Before(upSince)
-		propose(1, state.Stop{Task: id, Outcome: task.DeadlineExceeded, Missed: missed}, "end a task at its deadline")
+		stop := state.Stop{Task: id, Outcome: task.DeadlineExceeded, Missed: missedLimit(sn.Task(id), upSince)}
+		propose(1, stop, "end a task at its deadline")
 	}
 	return next, err
+}
+
+// missedLimit reports whether a saved sandbox has reached its time limit before upSince, and nothing has made up for
+// that yet.
+func missedLimit(t *task.Task, upSince time.Time) bool {
+	if t.Paused != nil {
+		return t.Expires().Before(upSince)
+	}
+	return t.Saved != nil && !t.PauseWanted && t.Overdue(upSince)
 }
 
 // expireSetAside lets nodes return for which no task has come as a trial.

@@ -89,7 +89,7 @@ type Stop struct {
 	// A later Stop can shorten it.
 	Grace time.Duration
 	// Missed means that the time limit passed while no leader was working. A paused sandbox is then kept for its
-	// Timeouts.Paused again.
+	// Timeouts.Paused again, and a running one with saved files is paused.
 	Missed bool
 }
 

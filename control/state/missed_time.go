@@ -9,6 +9,7 @@ import (
 
 // This file has the rules by which an outage does not use up the time of a saved sandbox:
 //   - If the sandbox cannot run at its deadline, it stays paused for its Timeouts.Paused.
+//   - If its deadline passes while no leader works, a running sandbox is paused instead of stopped.
 //   - If the interruption ends before the deadline, the deadline moves by the length of the interruption.
 //   - If a paused sandbox expires while no leader works, its Timeouts.Paused begins again.
 
@@ -75,6 +76,15 @@ func (c *change) renewPause(t *task.Task) *task.Task {
 	next := *t
 	keepPaused(&next)
 	c.pause(&next, t.Paused.Cause, strings.TrimSuffix(t.Paused.Reason, renewedNote)+renewedNote)
+	c.put(t, &next)
+	return &next
+}
+
+// wantPause has the leader pause a running sandbox. If its container is lost or the pause fails, the last save is kept.
+func (c *change) wantPause(t *task.Task) *task.Task {
+	next := *t
+	next.PauseWanted = true
+	keepPaused(&next)
 	c.put(t, &next)
 	return &next
 }

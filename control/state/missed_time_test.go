@@ -58,6 +58,13 @@ var missedDeadlines = []struct {
 		w.stopBoxAfter(time.Hour)
 		w.loseBox()
 	}},
+	{"a sandbox that ran through an outage cannot be paused", "lost", func(w *world) {
+		w.saveRunning("a")
+		w.now = w.now.Add(time.Hour)
+		w.must(state.Stop{Task: "box", Outcome: task.DeadlineExceeded, Missed: true})
+		w.stopBoxAfter(time.Minute)
+		w.finish(w.attemptOf("box"), task.DeadlineExceeded)
+	}},
 	{"the loss is faster than the stop", "lost", func(w *world) {
 		w.saveRunning("a")
 		w.now = w.now.Add(time.Hour)

@@ -134,9 +134,10 @@ func (c *change) pauseWaiting(t *task.Task, cause task.PauseCause, reason string
 // outlivesDeadline returns the task if a Stop for its deadline must not end it, and otherwise nil.
 // missed is Stop.Missed.
 func (c *change) outlivesDeadline(t *task.Task, missed bool) *task.Task {
+	missed = missed && c.logVersion >= logVersionMissedTime
 	switch {
 	case t.Paused != nil && !c.now.Before(t.Expires()):
-		if missed && c.logVersion >= logVersionMissedTime {
+		if missed {
 			return c.renewPause(t)
 		}
 	case t.Paused != nil, t.ResumeFor > 0, !t.MovedDeadline.IsZero() && !t.Overdue(c.now):
@@ -147,6 +148,8 @@ func (c *change) outlivesDeadline(t *task.Task, missed bool) *task.Task {
 		return c.pauseWaiting(t, task.PauseDeadline, pausedAtDeadline)
 	case t.State == task.Pending && c.missedStart(t):
 		return c.pauseWaiting(t, task.PauseResumeFailed, missedStartReason)
+	case missed && t.State == task.Running && t.Saved != nil:
+		return c.wantPause(t)
 	}
 	return nil
 }

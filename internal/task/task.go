@@ -192,8 +192,8 @@ type Task struct {
 	// ResumeTickets identify the callers who wait for the resume and may withdraw it. The list is empty if one caller
 	// wants the resume to go on without it. It has a meaning only while IsResuming is true.
 	ResumeTickets []uint64
-	// PauseWanted means that a caller has paused the sandbox while its machine did not respond. The leader retries
-	// that pause until the live attempt ends, or until the sandbox is resumed.
+	// PauseWanted means that a caller has paused the sandbox while its machine did not respond, or that its deadline
+	// has passed during an outage. The leader retries the pause until the live attempt ends or the sandbox is resumed.
 	PauseWanted bool
 	Moves       int
 	// PauseError says why the last pause at the deadline or the last move has failed.

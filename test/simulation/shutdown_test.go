@@ -128,16 +128,21 @@ func TestASavedSandboxGetsTheTimeOfAShorterOutageBack(t *testing.T) {
 	})
 }
 
-func TestASavedSandboxThatRunsUntilItsDeadlineEndsDespiteAnOutage(t *testing.T) {
+func TestASavedSandboxThatRunsThroughAnOutageIsPausedIfThatCoversItsDeadline(t *testing.T) {
 	withLeavingAgent(t, 1, func(c moving) {
-		id := c.savedBox()
-		_, err := c.Client.As("user").SetDeadline(c.T.Context(), string(id), time.Minute)
-		c.must(err)
+		overdue, later := c.savedBox(), c.savedBox()
+		for id, left := range map[task.ID]time.Duration{overdue: time.Minute, later: 150 * time.Second} {
+			_, err := c.Client.As("user").SetDeadline(c.T.Context(), string(id), left)
+			c.must(err)
+		}
 		c.Controls[0].Crash()
-		time.Sleep(2 * time.Minute) // which is less than the lease
+		time.Sleep(2 * time.Minute) // This is less than the lease.
 		c.Controls[0].Restart()
 		c.Ready(time.Minute, 1)
-		c.Until(time.Minute, "the sandbox ends", func() bool { return c.task(id).State == task.Finished })
+		c.wantPaused(overdue, api.PauseDeadline, "paused at its deadline")
+		if got := c.get(string(later)); got.Outcome != api.OutcomeDeadlineExceeded {
+			c.T.Errorf("the sandbox with a deadline after the outage is %s (%s), want it ended", got.State, got.Outcome)
+		}
 	})
 }
 

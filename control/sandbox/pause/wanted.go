@@ -50,7 +50,11 @@ func (s *Service) retryWanted(ctx context.Context, turns *shares.Pool, owner str
 		t := sn.Task(id)
 		wanted = t != nil && t.PauseWanted
 		if wanted && t.Live() != nil && savable(sn, t.Live().AttemptID(id)) != nil {
-			_, _ = s.Pause(ctx, t, task.PauseRequested) // Pause logs its error, and the next round tries again.
+			cause := task.PauseRequested
+			if t.Overdue(time.Now()) {
+				cause = task.PauseDeadline
+			}
+			_, _ = s.Pause(ctx, t, cause) // Pause logs its error, and the next round tries again.
 		}
 		turns.Release(owner, 1)
 	}
