@@ -13,6 +13,8 @@ import (
 	"ecs/proto/api"
 )
 
+const seeNoLeader = `See "No leader" in the runbooks (ops/runbooks/README.md).`
+
 // Cluster returns the checks for a cluster, which must run in order. The client may use any of its control nodes.
 // If the first check gets no status of the cluster, the others do not apply, because each would wait and fail alike.
 // Without a leader, the checks of the replicated state are skipped, because that state may be outdated.
@@ -21,7 +23,7 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 	controlNodes := func(ctx context.Context) []Finding {
 		c, err := askStatus(ctx, client)
 		if err != nil {
-			return []Finding{fault(`See "No leader" in the runbooks (ops/runbooks/README.md).`, "the cluster can't be checked: %v", err)}
+			return []Finding{fault(seeNoLeader, "the cluster can't be checked: %v", err)}
 		}
 		status = c
 		return voters(status)
@@ -39,7 +41,17 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 			if status == nil || status.Leader == "" {
 				return nil
 			}
-			return c.run(ctx)
+			began := time.Now()
+			found := c.run(ctx)
+			if time.Since(began) < statusWithin {
+				return found
+			}
+			// The check may have been slow because the cluster has failed meanwhile.
+			if err := confirmLeader(ctx, client); err != nil {
+				status = nil
+				found = append(found, fault(seeNoLeader, "the cluster has failed, so later checks are skipped: %v", err))
+			}
+			return found
 		}}
 	}
 	return []Check{

@@ -69,6 +69,34 @@ func TestControlNodesThatHangDelayTheChecksByLessThanHalfAMinute(t *testing.T) {
 	}
 }
 
+// dyingHost describes a cluster with a leader once, and then hangs. It records the paths that it was asked for.
+type dyingHost struct{ asked map[string]bool }
+
+func (h dyingHost) RoundTrip(r *http.Request) (*http.Response, error) {
+	first := len(h.asked) == 0
+	h.asked[r.URL.Path] = true
+	if !first {
+		return hangingHosts{}.RoundTrip(r)
+	}
+	body := io.NopCloser(strings.NewReader(`{"leader": "c1"}`))
+	return &http.Response{StatusCode: http.StatusOK, Body: body, Request: r}, nil
+}
+
+func TestAClusterThatDiesDuringTheChecksDelaysOnlyOneOfThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := dyingHost{asked: make(map[string]bool)}
+		client, err := api.New([]string{"http://a"}, "key", "secret", api.WithTransport(host))
+		if err != nil {
+			t.Fatal(err)
+		}
+		found := Run(t.Context(), Cluster(client, Visitor{}))
+		last := found[len(found)-1]
+		if len(host.asked) != 2 || last.Severity != Fault || !strings.Contains(last.Detail, "later checks") {
+			t.Errorf("got %+v after requests for %v, want only those for the status and the agents", last, host.asked)
+		}
+	})
+}
+
 func TestTheStateOfANodeWithoutALeaderIsNotJudged(t *testing.T) {
 	found, requests := examineCluster(t, http.StatusOK, `{"backups": {"off": "the cluster has no key for backups"}}`)
 	if len(found) == 0 || found[0].Severity != Fault || !strings.Contains(found[0].Detail, "no leader") {

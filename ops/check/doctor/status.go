@@ -31,6 +31,15 @@ func askStatus(ctx context.Context, client *api.Client) (*api.Cluster, error) {
 	return status, err
 }
 
+// confirmLeader returns an error unless a control node responds and has a leader.
+func confirmLeader(ctx context.Context, client *api.Client) error {
+	status, err := askStatus(ctx, client)
+	if err == nil && status.Leader == "" {
+		return errors.New("it has no leader")
+	}
+	return err
+}
+
 func readStatus(ctx context.Context, at api.Endpoint, into *api.Cluster) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.URL+"/v2/cluster", nil)
 	if err != nil {
