@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/simulation"
@@ -142,6 +143,23 @@ func TestASavedSandboxThatRunsThroughAnOutageIsPausedIfThatCoversItsDeadline(t *
 		c.wantPaused(overdue, api.PauseDeadline, "paused at its deadline")
 		if got := c.get(string(later)); got.Outcome != api.OutcomeDeadlineExceeded {
 			c.T.Errorf("the sandbox with a deadline after the outage is %s (%s), want it ended", got.State, got.Outcome)
+		}
+	})
+}
+
+func TestASandboxThatCannotBePausedAfterAnOutageIsStoppedAndKeepsItsLastSave(t *testing.T) {
+	withLeavingAgent(t, 1, func(c moving) {
+		id := c.savedBox()
+		_, err := c.Client.As("user").SetDeadline(c.T.Context(), string(id), time.Minute)
+		c.must(err)
+		c.Controls[0].Crash()
+		c.store.Fail(storetest.Down)
+		time.Sleep(2 * time.Minute)
+		c.Controls[0].Restart()
+		c.Ready(time.Minute, 1)
+		c.Until(15*time.Minute, "the sandbox stops", func() bool { return c.task(id).State != task.Running })
+		if got := c.get(string(id)); got.Paused == nil || got.Paused.Cause != api.PauseLost {
+			c.T.Errorf("got %+v (%s), want it back at its last save", got.Paused, got.Reason)
 		}
 	})
 }
