@@ -220,7 +220,7 @@ func TestASecondNodeOfOneNameStaysOutUntilTheFirstIsGone(t *testing.T) {
 				t.Error("the second node replaced a living member")
 			}
 		}
-		if said.count("two nodes use one id") == 0 {
+		if said.count("two nodes use one id, or a node has a new address") == 0 {
 			t.Error("no member logged that two nodes use one id")
 		}
 		s.net.Host("m3").Crash(true)

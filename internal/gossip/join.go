@@ -232,12 +232,14 @@ type conflict struct{ name, known, second string }
 const conflictEvery = 10 * time.Second
 
 // reportConflicts logs an error if two processes use one name. The second one can't join;
-// the cause is a copied data directory or certificate.
+// the cause is a copied data directory or certificate. A node that returns with a new address
+// looks the same until reclaimAfter has passed, and must not be emptied.
 func (m *Members) reportConflicts(ctx context.Context) {
 	for {
 		select {
 		case c := <-m.conflicts:
-			m.cfg.Logger.Error("two nodes use one id, and the second one can't join: give one of them an empty data directory",
+			m.cfg.Logger.Error("two nodes use one id, or a node has a new address, where it can join within a minute; "+
+				"only if both addresses have a running node, give one of them an empty data directory",
 				"member", c.name, "address", c.known, "second_address", c.second)
 			if m.cfg.Metrics != nil {
 				m.cfg.Metrics.IncrCounter([]string{"gossip", "conflict"}, 1)
