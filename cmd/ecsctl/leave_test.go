@@ -69,7 +69,8 @@ func TestLeaveWithForceWaitsForTheLeasesOfALostAgent(t *testing.T) {
 	defer s.Close()
 	i := invoke(nil, "ECS_ENDPOINT="+s.URL)
 	status := i.Run(strings.Fields("leave --node a3 --force"))
-	if out := i.Out.String(); status != cli.ExitOK || !strings.Contains(out, "leases of 2 tasks") || !strings.HasSuffix(out, "left\n") {
+	out := i.Out.String()
+	if status != cli.ExitOK || !strings.Contains(out, "leases of 2 tasks") || !strings.HasSuffix(out, "left\n") {
 		t.Errorf("got status %d, %q and %q, want it to wait and say why", status, out, i.Err)
 	}
 }

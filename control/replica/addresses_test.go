@@ -41,7 +41,8 @@ func TestNodesThatHaveExchangedTheirAddressesElectALeaderAndRecordThem(t *testin
 		addrs := exchangeAddresses(c, true)
 		leader := c.leader()
 		for id, addr := range addrs {
-			if err := leader.node.Reconfigure(t.Context(), func(turn *Turn) error { return turn.Move(id, addr) }); err != nil {
+			err := leader.node.Reconfigure(t.Context(), func(turn *Turn) error { return turn.Move(id, addr) })
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -66,7 +67,8 @@ func TestANodeAtTheOldAddressOfAPeerDoesNotVoteForThatPeer(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if alone := c.nodes[0].node; alone.Term() != term {
-			t.Errorf("the term has risen from %d to %d, so the node has counted its own pre-vote twice", term, alone.Term())
+			t.Errorf("the term has risen from %d to %d, so the node has counted its own pre-vote twice",
+				term, alone.Term())
 		}
 	})
 }

@@ -27,7 +27,8 @@ var missedDeadlines = []struct {
 	{"the scheduler is faster than the stop", "resume_failed", func(w *world) {
 		w.saveBox("a", task.PauseMove)
 		w.now = w.now.Add(time.Hour)
-		late := state.Decision{Task: "box", Attempt: w.task("box").LastAttempt() + 1, Node: "boxes", Epoch: w.node("boxes").Epoch}
+		attempt := w.task("box").LastAttempt() + 1
+		late := state.Decision{Task: "box", Attempt: attempt, Node: "boxes", Epoch: w.node("boxes").Epoch}
 		w.must(state.Place{Decisions: []state.Decision{late}})
 	}},
 	{"the deadline comes during the start", "resume_failed", func(w *world) {

@@ -51,7 +51,7 @@ func upAgain(ctx context.Context, o Options) (*Status, error) {
 		return nil, err
 	}
 	o.warnOfVariables()
-	o.say("Starting %d processes of the cluster in %s again, with their data.", len(stopped), c.dir)
+	o.say("Starting the stopped processes of the cluster in %s again, with their data.", c.dir)
 	err = c.start(ctx, o, stopped)
 	if err == nil {
 		return c.status(ctx)

@@ -172,7 +172,8 @@ func TestAPausedSandboxDoesNotExpireDuringAnOutage(t *testing.T) {
 		c.must(err)
 		c.shutDown(time.Hour)
 		time.Sleep(kept - time.Minute)
-		if got := c.get(box.ID()); got.Paused == nil || !strings.Contains(got.Paused.Reason, "while the cluster was down") {
+		got := c.get(box.ID())
+		if got.Paused == nil || !strings.Contains(got.Paused.Reason, "while the cluster was down") {
 			c.T.Fatalf("got %+v (%s), want it paused, with the outage in its reason", got.Paused, got.Reason)
 		}
 		c.awaitObjects(0, 3*time.Minute, "its files go at the end of the second period")

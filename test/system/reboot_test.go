@@ -40,7 +40,9 @@ func TestADevClusterComesBackWithItsSandboxAfterAPowerFailure(t *testing.T) {
 	}
 	leaseEnd := time.Now().Add(harness.Lease)
 	c.occupyRaftPorts(t)
-	harness.Within(t, time.Minute, "the deadline and the lease have passed", func() bool { return time.Now().After(leaseEnd) })
+	harness.Within(t, time.Minute, "the deadline and the lease have passed", func() bool {
+		return time.Now().After(leaseEnd)
+	})
 
 	if err := json.Unmarshal([]byte(ecsctl("dev", "up", "--json", "--dir", c.Dir)), c.Cluster); err != nil {
 		t.Fatal(err)

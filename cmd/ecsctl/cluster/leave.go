@@ -45,7 +45,8 @@ func Leave(e *cli.Env) *cobra.Command {
 	c.Flags().StringVar(&node, "node", "", "have `NODE` leave, by name or id")
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the node, control or agent, if the machine has both")
 	c.Flags().BoolVar(&force, "force", false,
-		"leave even if it is refused; with --node, remove a node that can't be reached, once the leases of its tasks have ended")
+		"leave even if it is refused; with --node, remove a node that can't be reached, "+
+			"once the leases of its tasks have ended")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if node != "" {
 			return leaveRemote(c.Context(), e, node, role, force)

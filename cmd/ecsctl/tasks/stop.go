@@ -106,7 +106,8 @@ func awaitAll(ctx context.Context, client *api.Client, tasks []api.Task) (faults
 			tasks[i] = *task
 			continue
 		}
-		if faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err)); !cli.IsRefusal(err) {
+		faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err))
+		if !cli.IsRefusal(err) {
 			break
 		}
 	}

@@ -86,7 +86,8 @@ func (r *Roster) addControl(t *replica.Turn, id string, req *ecsv1.JoinRequest) 
 		answers := known && heard.Heard < peer.AliveWithin
 		switch {
 		case answers && heard.Addr != req.GetRaftAddr():
-			return membershipError("another node with the id %s is alive at %s: each node needs its own certificate and data directory", id, heard.Addr)
+			return membershipError("another node with the id %s is alive at %s: "+
+				"each node needs its own certificate and data directory", id, heard.Addr)
 		case answers && req.GetEmpty():
 			return membershipError("node %s, with its data, responded %s ago: is another process using the same id?", id, heard.Heard.Round(time.Millisecond))
 		case !req.GetEmpty() && v.Addr == req.GetRaftAddr():
