@@ -101,6 +101,9 @@ func explainStored(name string, err error) error {
 	}
 	refusal, refused := errors.AsType[*runtime.Failure](err)
 	switch {
+	case errors.Is(err, blobs.ErrLost) && name == task.SavedImageName:
+		return &runtime.Failure{Outcome: task.ImageInvalid,
+			Reason: "its saved files are missing or damaged in the cluster's object store, so ask an operator"}
 	case errors.Is(err, blobs.ErrLost):
 		return fail(task.ImageInvalid, "is missing or damaged in the cluster's object store: push or commit it again")
 	case errors.Is(err, blobs.ErrUnavailable):

@@ -207,6 +207,8 @@ func TestOnlyMissingLayersAreFetched(t *testing.T) {
 		b.Prune()
 		b.want("abd", "abd")
 		wantFailure(b.t, b.get(b.t.Context(), "a!"), task.ImageInvalid, "ecs.internal/app:1 is missing or damaged", "push or commit it again")
+		_, err := b.Ensure(b.t.Context(), Request{Ref: task.SavedImageName + "@a!", Key: "a!", Owner: b.owner})
+		wantFailure(b.t, err, task.ImageInvalid, "its saved files are missing or damaged")
 	})
 }
 

@@ -30,6 +30,7 @@ const (
 	logVersionUndrainClears = 10
 	logVersionMissedTime    = 10
 	logVersionLostPrograms  = 10
+	logVersionFailedResume  = 10
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task

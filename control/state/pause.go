@@ -44,7 +44,7 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 		c.rollBack(t, why)
 	case missed:
 		c.pause(t, task.PauseResumeFailed, missedStartReason)
-	case !r.Outcome.Infrastructure() || failedStarts(t) >= resumeTries:
+	case !r.Outcome.Infrastructure() || c.failedStarts(t) >= resumeTries:
 		c.pause(t, task.PauseResumeFailed, "it could not be resumed: "+why)
 	}
 	c.pauseIfWanted(t)
@@ -92,13 +92,15 @@ func (c *change) afterSave(t *task.Task) string {
 	return pausedAtDeadline
 }
 
-// failedStarts counts the attempts since the last move or resume, except those that were passed on.
-func failedStarts(t *task.Task) (n int) {
+// failedStarts counts the attempts since the last move or resume, except those that waited for an outage to end.
+// Older log versions count no attempt that was passed on. So few of a sandbox's listed attempts may then count that a
+// start which fails on every node is repeated forever.
+func (c *change) failedStarts(t *task.Task) (n int) {
 	for _, a := range slices.Backward(t.Attempts) {
 		if a.Outcome == task.Paused || !a.RetryAt.IsZero() {
 			break
 		}
-		if !a.PassedOn {
+		if !a.PassedOn || c.logVersion >= logVersionFailedResume && !a.SourceFailed {
 			n++
 		}
 	}
@@ -182,7 +184,7 @@ func (c *change) dropSaved(t *task.Task) {
 func ErrPaused(t *task.Task) error {
 	advice := fmt.Sprintf("`ecsctl resume %s` starts it from its saved files", t.ID)
 	if cannotStart(t) {
-		advice = "its saved files are kept, but another resume would fail in the same way"
+		advice = "it stays paused, and cannot resume until that is fixed"
 	}
 	return &task.Error{Code: task.CodePaused, Task: t.ID, Message: t.Paused.Reason + "; " + advice}
 }

@@ -40,11 +40,14 @@ func storedImageField(platform string) Field {
 		Without:   Phrase{One: without, Many: without, Detail: " (they need a machine of that platform with an agent of the current version)"}}
 }
 
+// SavedImageName is the name under which agents know the saved files of any sandbox.
+const SavedImageName = StoredImagePrefix + "saved-sandbox"
+
 // PinnedImage returns the reference under which agents report that they have the image. For a stored image it
 // includes the digest, because the name means something else for each owner and after each push.
 func (s *Spec) PinnedImage() string {
 	if s.Stored.Saved {
-		return StoredImagePrefix + "saved-sandbox@" + s.Stored.Digest
+		return SavedImageName + "@" + s.Stored.Digest
 	}
 	if s.Stored.Digest == "" || strings.Contains(s.Image, "@") {
 		return s.Image
