@@ -70,16 +70,18 @@ func (c *Contents) CheckLayers(ctx context.Context, store objectstore.Store, rea
 	}
 	// A layer may have another user, such as the image with which a sandbox has started.
 	for _, id := range slices.Sorted(maps.Keys(unnamed)) {
-		found.Broken = append(found.Broken, fmt.Sprintf("the image that has the layer %s (owner %s)", id, images.BlobByID(id).Owner))
+		owner := images.BlobByID(id).Owner
+		found.Broken = append(found.Broken, fmt.Sprintf("the image that has the layer %s (owner %s)", id, owner))
 	}
 	return found, nil
 }
 
-// CheckResults counts the stored results and input files. With read it verifies their checksums. Otherwise it looks them up.
-func (c *Contents) CheckResults(ctx context.Context, store objectstore.Store, read bool) (objects.Streams, error) {
+// CheckResults checks the stored results and input files, and reads up to limit bytes of them; see
+// objects.Verifier.CheckStreams.
+func (c *Contents) CheckResults(ctx context.Context, store objectstore.Store, limit int64) (objects.Streams, error) {
 	box, err := seal.NewBox(c.seal)
 	if err != nil {
 		return objects.Streams{}, err
 	}
-	return objects.Verifier{Store: store, State: c.State}.CheckStreams(ctx, box, read)
+	return objects.Verifier{Store: store, State: c.State}.CheckStreams(ctx, box, limit)
 }

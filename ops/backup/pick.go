@@ -40,18 +40,23 @@ func Pick(ctx context.Context, store objectstore.Store, private string, choice C
 	}
 	if choice.ID == "" {
 		if err := checkLatest(ctx, store, fitting[0], private); err != nil {
-			return backupfile.Entry{}, nil, fmt.Errorf("%w; to use the backup before it, add --backup %s", err, fitting[0].ID)
+			return backupfile.Entry{}, nil, suggest(err, fitting[0])
 		}
 	}
 	files, err := readEntry(ctx, store, fitting[0], private)
 	if err != nil && len(fitting) > 1 {
-		err = fmt.Errorf("%w; to use the backup before it, add --backup %s", err, fitting[1].ID)
+		err = suggest(err, fitting[1])
 	}
 	return fitting[0], files, err
 }
 
-// checkLatest returns an error if a backup that was begun after the chosen one is damaged. A damaged entry is left out of
-// the list of backups, or sorted into the wrong place. An intact backup can be later too, if a clock was wrong.
+// suggest adds to the error of a backup how to choose the one before it.
+func suggest(err error, before backupfile.Entry) error {
+	return fmt.Errorf("%w; to use the backup before it, add --backup %s", err, before.ID)
+}
+
+// checkLatest returns an error if a backup that was begun after the chosen one is damaged. A damaged entry is left out
+// of the list of backups, or sorted into the wrong place. An intact backup can be later too, if a clock was wrong.
 func checkLatest(ctx context.Context, store objectstore.Store, chosen backupfile.Entry, private string) error {
 	catalog := backupfile.Catalog{Store: store, Cluster: chosen.Cluster}
 	ids, err := catalog.IDs(ctx)

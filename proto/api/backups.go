@@ -24,7 +24,8 @@ type Backups struct {
 	Missing int `json:"missing,omitempty"`
 	// Unchecked says why the backups could not be compared with the store. Stored then has those that were there last.
 	Unchecked string `json:"unchecked,omitempty"`
-	// Verified means that CheckBackups has read the newest backup, and has found it unchanged.
+	// Verified means that CheckBackups has read the newest backup, and has found it unchanged. That takes a checksum,
+	// which a backup has only if it was made after the upgrade from release 1.4.0 was finalized.
 	Verified bool `json:"verified,omitempty"`
 	// BatchesWithoutRecords are the IDs of batches whose records, to which the backups refer, are missing in the store.
 	BatchesWithoutRecords []string `json:"batches_without_records,omitempty"`
@@ -40,6 +41,8 @@ type Backup struct {
 	Time  time.Time `json:"time"`
 	Bytes int64     `json:"bytes"` // without the layers and results that it refers to
 	Key   string    `json:"key"`   // the fingerprint of the key for which it is encrypted
+	// LacksResults means that the cluster has stopped keeping deleted results for this backup, to free a full store.
+	LacksResults bool `json:"lacks_results,omitempty"`
 }
 
 // BackUp has the cluster write a backup into its object store, and waits for that. It needs the role backup or admin.
@@ -48,8 +51,8 @@ func (c *Client) BackUp(ctx context.Context) (*Backup, error) {
 }
 
 // CheckBackups has a control node look up the backups in the object store, and describes them. The node also reads the
-// newest backup if that is small or verify is set, unless callers have made it read too much recently. CheckBackups
-// needs the role operate. Releases up to 1.4.0 answer with CodeNotAllowed or CodeNotFound.
+// newest backup if that is small or verify is set. CheckBackups needs the role operate. Releases up to 1.4.0 answer
+// with CodeNotAllowed or CodeNotFound.
 func (c *Client) CheckBackups(ctx context.Context, verify bool) (*Backups, error) {
 	q := call{method: http.MethodGet, path: "/v2/cluster/backups"}
 	if verify {

@@ -2434,9 +2434,9 @@ paths:
       tags: [cluster]
       operationId: checkBackups
       summary: Check the backups
-      description: Looks up the backups in the object store, and verifies the checksum of the newest one if that has at most 8 MiB. A missing or damaged newest backup is replaced. Each control node reads 4 MiB a second on average for such requests, and beyond that only looks the backups up.
+      description: Looks up the backups in the object store, and verifies the checksum of the newest one if that has at most 8 MiB. A missing or damaged newest backup is replaced.
       parameters:
-        - {name: verify, in: query, description: 'Verify a newest backup of any size, and look up the stored records of batches', schema: {type: boolean}}
+        - {name: verify, in: query, description: 'Verify a newest backup of any size, look for missing backups again, and look up the stored records of batches', schema: {type: boolean}}
         - $ref: '#/components/parameters/cid'
       responses:
         '200':
@@ -4356,6 +4356,7 @@ components:
         time: {type: string, format: date-time, description: When the cluster's state was saved}
         bytes: {type: integer, description: 'The size of the backup in bytes, without the layers and results that the backup refers to'}
         key: {type: string, description: The fingerprint of the key for which the backup is encrypted}
+        lacks_results: {type: boolean, description: 'The cluster has stopped keeping deleted results for this backup, to free a full object store'}
 
     Backups:
       type: object
@@ -4368,7 +4369,7 @@ components:
         stored: {type: array, items: {$ref: '#/components/schemas/Backup'}, description: 'The backups that are kept, the newest first'}
         missing: {type: integer, description: How many further backups are missing or damaged in the object store}
         unchecked: {type: string, description: 'Why the backups could not be compared with the object store. `stored` then has those that were there last.'}
-        verified: {type: boolean, description: Whether this request has read the newest backup and found it unchanged}
+        verified: {type: boolean, description: Whether this request has read the newest backup and found its checksum unchanged}
         batches_without_records: {type: array, items: {type: string}, description: 'The IDs of batches whose records, to which the backups refer, are missing in the object store'}
         last_file: {type: string, format: date-time, description: When a caller last saved a snapshot of the cluster's state to a file}
         held_bytes: {type: integer, description: The size in bytes of the deleted image layers that stay in the object store because backups need them}

@@ -213,19 +213,24 @@ func TestDeletingResultsFreesABucketThatRefusesWrites(t *testing.T) {
 			brief.Retention = api.Duration(time.Minute)
 			deleted, expires, stays := c.run(leaving(20_000, 1)), c.run(brief), c.run(leaving(20_000, 1))
 			e := c.backUp()
-			c.store.Fail(func(_ context.Context, operation, name string) error {
+			full := func(_ context.Context, operation, name string) error {
 				if operation == "create" && strings.Contains(name, refused) {
 					return syscall.EDQUOT
 				}
 				return nil
-			})
-			if _, _, err := layers.Push(c.T.Context(), c.admin(), "app", layers.File("code", "1")); err == nil {
-				c.T.Fatal("the store has accepted an image")
 			}
-			_, err := c.admin().Remove(c.T.Context(), deleted.ID)
+			c.store.Fail(full)
+			_, _, err := layers.Push(c.T.Context(), c.admin(), "app", layers.File("code", "1"))
+			if err == nil || !strings.Contains(err.Error(), "store is full") {
+				c.T.Fatalf("got %v for a push to the full store", err)
+			}
+			_, err = c.admin().Remove(c.T.Context(), deleted.ID)
 			c.must(err)
 			c.Until(25*time.Second, "the deleted result goes", func() bool { return len(c.objectsOf(deleted.ID)) == 0 })
 			c.Until(2*time.Minute, "the expired result goes", func() bool { return len(c.objectsOf(expires.ID)) == 0 })
+			if got := c.checked(); !got.Stored[0].LacksResults && got.Stored[0].ID == e.ID {
+				c.T.Errorf("got %+v for a backup whose results were released", got)
+			}
 			saved := c.wantWhole(e)
 			c.store.Fail(nil)
 			c.Until(20*time.Second, "a backup with all its results", func() bool { return c.status().Stored[0].ID != e.ID })
@@ -235,6 +240,13 @@ func TestDeletingResultsFreesABucketThatRefusesWrites(t *testing.T) {
 			_, err = c.admin().Output(c.T.Context(), deleted.ID, api.Stdout, api.OutputOptions{Offset: 10_000})
 			if !errors.Is(err, &api.Problem{Code: api.CodeOutputLost}) {
 				c.T.Errorf("got %v for a result that was deleted after the restored backup", err)
+			}
+
+			unknown := c.plant("unknown", "1")
+			c.store.Fail(full)
+			_, err = c.admin().Sweep(c.T.Context())
+			if err != nil || slices.Contains(c.store.Names(), unknown) {
+				c.T.Errorf("the sweep of the full store has left an unknown object: %v", err)
 			}
 		})
 	}

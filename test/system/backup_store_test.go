@@ -70,6 +70,7 @@ func TestStatementsAboutBackupsComeFromTheStore(t *testing.T) {
 	const overwrite = "printf damage | dd of=$f bs=1 seek=20 conv=notrunc"
 	m.refused(after("*/results-*", overwrite), "are damaged", batch)
 	m.refused(after("*/stdout-*", overwrite), "are damaged")
+	m.must(after("*/stdout-*", overwrite) + " --read-results 1KiB | grep 'is good.*1 results.* were not read'")
 	m.refused(after("backups/"+newest+".json", overwrite), newest, "--backup")
 	m.refused(after("backups/"+newest+".json", `sed -i 's/"index":[0-9]*/"index":1/' $f`), newest, "--backup")
 

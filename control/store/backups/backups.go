@@ -1,7 +1,7 @@
 // Package backups saves the cluster into its own object store, and sends its state to callers who save it to a file.
-// A Service makes the backups. On the leader, a Pruner compares them with the store and removes the old ones. Each backup
-// has a record in the replicated state, which keeps the objects that it needs from being deleted; see state.Backup.
-// Whichever node finds a backup missing or damaged notes that in the record, and the leader then makes a new backup.
+// A Service makes the backups. On the leader, a Pruner compares them with the store and removes the old ones. Each
+// backup has a record in the replicated state, which keeps the objects that it needs from being deleted; see
+// state.Backup. A node that finds a backup missing or damaged notes that in the record, and the leader makes a new one.
 //
 // The Service commits the record first, then takes the state, and writes it at a limited rate. The entry in the store's
 // list of backups comes last, so a restore never finds half a backup. The log decides which objects are held, so a
@@ -74,16 +74,14 @@ type Service struct {
 	cfg  Config
 	turn chan struct{} // one slot, which is taken while this node writes a backup into the store
 
-	checker      *checker
-	checks       *rate.Limiter // for the calls of Check
-	callersReads budget
+	checker *checker
+	checks  *rate.Limiter // for the calls of Check
 }
 
 // New returns a Service.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, turn: make(chan struct{}, 1), checks: rate.NewLimiter(checksPerSecond, checksAtOnce)}
 	s.checker = &checker{cfg: &s.cfg}
-	s.callersReads.bytesPerSecond = callersReadRate
 	return s
 }
 

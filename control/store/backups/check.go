@@ -12,18 +12,15 @@ import (
 
 // These constants limit the checks that callers request from one node.
 const (
-	// checksPerSecond and checksAtOnce limit the number of checks, and callersReadRate the bytes that they
-	// read a second.
 	checksPerSecond = 1
 	checksAtOnce    = 10
-	callersReadRate = 4 << 20
 	// A check that was not asked to verify takes at most quickWithin, and reads no backup above quickBytes.
 	quickWithin = 5 * time.Second
 	quickBytes  = 8 << 20
 )
 
 // Check compares the backups with the store, and then returns Status. It looks up every backup, and reads the newest
-// one if that is small or verify is set. It reads nothing while callers have used up their budget.
+// one if that is small or verify is set.
 func (s *Service) Check(ctx context.Context, verify bool) *api.Backups {
 	within := quickWithin
 	if verify {
@@ -36,21 +33,30 @@ func (s *Service) Check(ctx context.Context, verify bool) *api.Backups {
 		verified, err = s.verifyNewest(ctx, verify)
 	}
 	status := s.Status()
-	status.Unchecked = ""
 	if err != nil {
 		status.Unchecked = err.Error()
+		return status
 	}
-	status.Verified = err == nil && len(status.Stored) > 0 && status.Stored[0].ID == verified
+	status.Unchecked = ""
+	status.Verified = len(status.Stored) > 0 && status.Stored[0].ID == verified
+	if verify {
+		status.BatchesWithoutRecords = s.checker.batchesWithoutRecords()
+	}
 	return status
 }
 
-// check returns the ID of the newest intact backup if it has read that backup.
+// check does the work of Check. Its result is that of verifyNewest.
 func (s *Service) check(ctx context.Context, verify bool) (verified string, err error) {
 	if err := s.checks.Wait(ctx); err != nil {
 		return "", fmt.Errorf("control node %s has too many requests to check the backups", s.cfg.Node)
 	}
 	if err := s.cfg.State.Sync(ctx); err != nil {
 		return "", err
+	}
+	if verify {
+		briefly, cancel := context.WithTimeout(ctx, quickWithin) // the Pruner finds the rest later
+		defer cancel()
+		s.checker.checkMissing(briefly)
 	}
 	verified, err = s.verifyNewest(ctx, verify)
 	if err != nil {
@@ -69,21 +75,19 @@ func (s *Service) check(ctx context.Context, verify bool) (verified string, err 
 	return verified, s.checker.checkRecords(ctx)
 }
 
-// verifyNewest is checker.checkNewest within the callers' budget. It returns "" if it has only looked the backup up.
+// verifyNewest returns the ID of the newest intact backup, if it has compared that backup with its checksum. It returns
+// "" if it has only looked the backup up, or if the backup has no checksum.
 func (s *Service) verifyNewest(ctx context.Context, verify bool) (verified string, _ error) {
-	var last depth
+	compared := false // for the backup that was inspected last
 	id, err := s.checker.checkNewest(ctx, func(b state.Backup) depth {
-		switch {
-		case (verify || b.Bytes <= quickBytes) && s.callersReads.allow(b.Bytes):
-			last = readObjects
-		case verify:
-			last = measureObjects
-		default:
-			last = listObjects
+		reads := verify || b.Bytes <= quickBytes
+		compared = reads && b.Checksum != ""
+		if reads {
+			return readObjects
 		}
-		return last
+		return listObjects
 	})
-	if last != readObjects {
+	if !compared {
 		return "", err
 	}
 	return id, err

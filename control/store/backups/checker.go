@@ -65,6 +65,13 @@ func (c *checker) checkEach(
 	return unknown, cmp.Or(errs...)
 }
 
+// checkMissing reads the backups that count as missing or damaged, because an operator may have put them back.
+func (c *checker) checkMissing(ctx context.Context) {
+	missing := where(c.cfg.State.Snapshot().Backups().All, func(b state.Backup) bool { return b.Missing })
+	readAll := func(state.Backup) depth { return readObjects }
+	_, _ = c.checkEach(ctx, missing, readAll) // a backup that cannot be checked stays missing
+}
+
 // checkRecords looks up the records of batches that have moved to the store. The backups only refer to those, so a new
 // backup does not make up for their loss.
 func (c *checker) checkRecords(ctx context.Context) error {
@@ -72,7 +79,8 @@ func (c *checker) checkRecords(ctx context.Context) error {
 	if !ok || c.cfg.State.Snapshot().CopyOf() != "" {
 		return nil
 	}
-	batches, err := objects.Verifier{Store: catalog.Store, State: c.cfg.State.Snapshot()}.BatchesWithoutRecords(ctx)
+	verifier := objects.Verifier{Store: catalog.Store, State: c.cfg.State.Snapshot()}
+	batches, err := verifier.BatchesWithoutRecords(ctx)
 	if err != nil {
 		return err
 	}
@@ -83,7 +91,8 @@ func (c *checker) checkRecords(ctx context.Context) error {
 }
 
 // batchesWithoutRecords returns the batches that checkRecords has last found, and that still exist.
-func (c *checker) batchesWithoutRecords(sn *state.Snapshot) (ids []string) {
+func (c *checker) batchesWithoutRecords() (ids []string) {
+	sn := c.cfg.State.Snapshot()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.withoutRecords {

@@ -35,7 +35,7 @@ const (
 // inspect never removes the record of a complete backup, because this node may be looking at the wrong store, or at one
 // that is being filled.
 func (c *Config) inspect(ctx context.Context, b state.Backup, d depth) (intact bool, _ error) {
-	e, checksum, err := c.compare(ctx, b, d)
+	e, err := c.compare(ctx, b, d)
 	if objects.IsLost(err) {
 		return false, c.recordLoss(ctx, b, err)
 	}
@@ -45,36 +45,35 @@ func (c *Config) inspect(ctx context.Context, b state.Backup, d depth) (intact b
 	if b.Missing && (err != nil || d != readObjects) { // a damaged backup may have all its objects
 		return false, nil
 	}
-	// The node that writes a backup records the checksum, unless it dies first or runs release 1.4.0.
-	learnsChecksum := b.Checksum == "" && checksum != "" && c.State.Snapshot().LogVersion() >= state.LogVersionFullStore
-	if b.Usable() && !learnsChecksum {
+	if b.Usable() {
 		return true, nil
 	}
-	return true, unlessRemoved(complete(ctx, c.State, e, checksum))
+	// Only the node that writes a backup records a checksum, because the store may have changed the backup since.
+	return true, unlessRemoved(complete(ctx, c.State, e, ""))
 }
 
-// compare returns a backup's entry in the catalog, and its checksum if d is readObjects. If the backup is missing or
-// damaged, the error satisfies objects.IsLost.
-func (c *Config) compare(ctx context.Context, b state.Backup, d depth) (_ backupfile.Entry, checksum string, _ error) {
+// compare returns a backup's entry in the catalog. If the backup is missing or damaged, the error satisfies
+// objects.IsLost.
+func (c *Config) compare(ctx context.Context, b state.Backup, d depth) (backupfile.Entry, error) {
 	catalog, ok := c.catalog()
 	if !ok {
-		return backupfile.Entry{}, "", objectstore.ErrNotFound
+		return backupfile.Entry{}, objectstore.ErrNotFound
 	}
 	e, err := lookUp(ctx, catalog, b.ID, d)
 	if err != nil {
-		return e, "", err
+		return e, err
 	}
 	if b.Complete && (e.Index != b.To || e.Bytes != b.Bytes || e.Key != b.Key) {
-		return e, "", objectstore.ErrDamaged
+		return e, objectstore.ErrDamaged
 	}
 	if d != readObjects {
-		return e, "", nil
+		return e, nil
 	}
-	checksum, err = catalog.Checksum(ctx, e)
+	checksum, err := catalog.Checksum(ctx, e)
 	if err == nil && b.Checksum != "" && checksum != b.Checksum {
 		err = objectstore.ErrDamaged
 	}
-	return e, checksum, err
+	return e, err
 }
 
 // lookUp returns the entry of a backup, and checks that the store has the backup's own objects.

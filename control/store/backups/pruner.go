@@ -113,7 +113,7 @@ func (p *Pruner) countUnreadable(ctx context.Context, id string, why error) erro
 	if i < 1 {
 		return nil
 	}
-	if _, _, err := p.cfg.compare(ctx, stored[i-1], listObjects); err != nil {
+	if _, err := p.cfg.compare(ctx, stored[i-1], listObjects); err != nil {
 		p.unreadable = 0
 		return nil
 	}

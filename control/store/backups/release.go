@@ -18,7 +18,8 @@ func (s *Service) ReleaseResults(ctx context.Context) error {
 	for wait.Sleep(ctx, releaseEvery) == nil {
 		sn := s.cfg.State.Snapshot()
 		held := sn.Backups().HeldResults
-		if held == 0 || sn.LogVersion() < state.LogVersionFullStore || !s.cfg.Monitor.Full() {
+		canRelease := held > 0 && sn.LogVersion() >= state.LogVersionFullStore
+		if !canRelease || !s.cfg.Monitor.Full() {
 			continue
 		}
 		err := s.cfg.State.Change(ctx, state.ForgetBackups{ReleaseResults: true}, "release deleted results")

@@ -18,6 +18,9 @@ func (s *Service) Remove(ctx context.Context, choice api.BackupChoice) (api.Remo
 	if err := s.cfg.State.Sync(ctx); err != nil {
 		return api.RemovedBackups{}, err
 	}
+	if choice.Missing {
+		s.checker.checkMissing(ctx)
+	}
 	sn := s.cfg.State.Snapshot()
 	chosen, err := choose(sn.Backups(), choice)
 	if err != nil {

@@ -24,17 +24,19 @@ const (
 	leastWithin   = 15 * time.Second
 	// stepInAfter is how long the other nodes leave a backup that is due to the leader, at least.
 	stepInAfter = 5 * time.Minute
-	// A node makes replacementsAtOnce backups ahead of their time, and then one every replaceEvery. So a store that
-	// damages every backup is not flooded with new ones.
-	replacementsAtOnce = 20
-	replaceEvery       = 5 * time.Minute
+	// A node replaces lostAtOnce lost backups without delay, and then one every replaceEvery. So a store that damages
+	// every backup is not flooded with new ones. flawedAtOnce is the same for backups that can still be restored.
+	lostAtOnce   = 20
+	flawedAtOnce = 5
+	replaceEvery = 5 * time.Minute
 )
 
 // Run makes the backups that are due, until ctx ends. Usually the leader makes them. The other nodes step in if it does
 // not, because it may be unable to reach the store, or lack the key of the cluster's authority.
 func (s *Service) Run(ctx context.Context) error {
 	pauses := wait.Backoff{First: firstRetry, Longest: longestRetry}
-	replacements := rate.NewLimiter(rate.Every(replaceEvery), replacementsAtOnce)
+	lost := rate.NewLimiter(rate.Every(replaceEvery), lostAtOnce)
+	flawed := rate.NewLimiter(rate.Every(replaceEvery), flawedAtOnce)
 	patience := stepInAfter + rand.N(stepInAfter) // so that the followers do not all step in at once
 	// A follower measures from when it first saw the last backup, because its clock may differ from the leader's.
 	var seen state.Backup
@@ -58,7 +60,16 @@ func (s *Service) Run(ctx context.Context) error {
 		if !isTurn || inProgress(all, time.Now()) {
 			continue
 		}
-		if !due(all, policy, time.Now()) && !(s.needsReplacement(last) && replacements.Allow()) {
+		begins := false
+		switch {
+		case due(all, policy, time.Now()):
+			begins = true
+		case last.Missing:
+			begins = lost.Allow()
+		case s.canImproveOn(last):
+			begins = flawed.Allow()
+		}
+		if !begins {
 			continue
 		}
 		if _, err := s.Take(ctx); err != nil && ctx.Err() == nil {
@@ -69,9 +80,12 @@ func (s *Service) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// needsReplacement reports whether the last backup is lost, or lacks results and the store accepts writes again.
-func (s *Service) needsReplacement(last state.Backup) bool {
-	return last.Missing || last.ResultsReleased && s.cfg.Monitor.Problem() == nil
+// canImproveOn reports whether a backup lacks results or a checksum, and a better one can be made now. An extra backup
+// must not take the space that deletions have just freed.
+func (s *Service) canImproveOn(last state.Backup) bool {
+	lacksChecksum := last.Checksum == "" && s.cfg.State.Snapshot().LogVersion() >= state.LogVersionFullStore
+	hasSpace := s.cfg.Monitor.Problem() == nil && !s.cfg.Monitor.LacksSpace()
+	return (last.ResultsReleased || lacksChecksum) && hasSpace
 }
 
 // awaitRetry pauses after a failed backup. The pause ends early when a failing store recovers, or when ctx ends.

@@ -17,7 +17,8 @@ const lateAfter = 3 * stepInAfter
 func (s *Service) Status() *api.Backups {
 	sn, policy := s.cfg.State.Snapshot(), s.cfg.Policy()
 	all := sn.Backups()
-	v := &api.Backups{Interval: api.Duration(policy.Interval), HeldBytes: all.HeldBytes, Missing: sn.MissingBackups(), Stored: []api.Backup{}}
+	v := &api.Backups{Interval: api.Duration(policy.Interval), HeldBytes: all.HeldBytes, Stored: []api.Backup{}}
+	v.Missing = sn.MissingBackups()
 	for _, b := range slices.Backward(all.All) {
 		if isStored(b) {
 			v.Stored = append(v.Stored, render(b))
@@ -29,7 +30,9 @@ func (s *Service) Status() *api.Backups {
 	if err := s.cfg.Monitor.Problem(); err != nil && !objects.OnlyRefusesWrites(err) {
 		v.Unchecked = "control node " + s.cfg.Node + " cannot use the object store"
 	}
-	v.BatchesWithoutRecords = s.checker.batchesWithoutRecords(sn)
+	if s.cfg.State.Leads() { // the other nodes would not notice that the records are back
+		v.BatchesWithoutRecords = s.checker.batchesWithoutRecords()
+	}
 	last, _ := lastComplete(all)
 	switch err := s.obstacle(); {
 	case err != nil:
@@ -44,7 +47,7 @@ func (s *Service) Status() *api.Backups {
 }
 
 func render(b state.Backup) api.Backup {
-	return api.Backup{ID: b.ID, Time: b.At.UTC(), Bytes: b.Bytes, Key: b.Key}
+	return api.Backup{ID: b.ID, Time: b.At.UTC(), Bytes: b.Bytes, Key: b.Key, LacksResults: b.ResultsReleased}
 }
 
 // overdue reports whether the operator has to look at the backups. A node that dies in each attempt records no failure.

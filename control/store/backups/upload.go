@@ -22,7 +22,9 @@ const (
 
 // upload encrypts a state and the cluster's keys into the store, and returns the size in bytes. It also writes the
 // encrypted bytes to sum.
-func (s *Service) upload(ctx context.Context, e backupfile.Entry, key string, sn *state.Snapshot, sum io.Writer) (int64, error) {
+func (s *Service) upload(
+	ctx context.Context, e backupfile.Entry, key string, sn *state.Snapshot, sum io.Writer,
+) (int64, error) {
 	files, err := s.cfg.Keys().Files(s.cfg.Store.URL())
 	if err != nil {
 		return 0, err
@@ -31,7 +33,8 @@ func (s *Service) upload(ctx context.Context, e backupfile.Entry, key string, sn
 	saved := backupfile.File{Name: backupfile.State, Generate: func(w io.Writer) error { return sn.Archive(paced{ctx, limit, w}, term) }}
 	upload := s.cfg.Store.Begin(ctx, uploader, task.ID(e.ID), backupfile.Stream)
 	defer upload.Close() // after an error, the objects are deleted with their folder
-	if err := backupfile.Write(io.MultiWriter(upload, sum), key, e.Time, append([]backupfile.File{saved}, files...)); err != nil {
+	files = append([]backupfile.File{saved}, files...)
+	if err := backupfile.Write(io.MultiWriter(upload, sum), key, e.Time, files); err != nil {
 		return 0, err
 	}
 	if err := upload.Finish(); err != nil {

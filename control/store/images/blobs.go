@@ -77,7 +77,7 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 	case errors.Is(err, objects.ErrBusy):
 		return "", errBusy
 	case errors.Is(err, objectstore.ErrStalled):
-		return "", s.storeFails(ctx, err)
+		return "", s.writeFails(ctx, err)
 	case s.store.URL() != url || errors.Is(err, objects.ErrNoStore):
 		return "", &task.Error{Code: task.CodeBusy, Message: "the cluster's object store was changed during the upload; try again"}
 	case err != nil:
@@ -200,6 +200,17 @@ func (s *blobStore) lose(ctx context.Context, b *state.Blob, why error) error {
 	}
 	s.log.Error("a part of a stored image is lost, so its owner has to push it again", "owner", b.Owner, "digest", b.Digest, "err", why)
 	return s.state.Change(ctx, state.LoseBlob{ID: b.ID}, "record that a part of an image is lost")
+}
+
+// writeFails is like storeFails for a write, which the store may have refused because it is full.
+func (s *blobStore) writeFails(ctx context.Context, cause error) error {
+	if !s.store.RefusedRecently() {
+		return s.storeFails(ctx, cause)
+	}
+	s.log.Warn("the object store is full or refuses writes, so a layer cannot be stored", "err", cause)
+	const message = "the cluster's object store is full or refuses writes: delete batches, tasks or images and try " +
+		`again, or ask an operator to follow the runbook "The object store is full"`
+	return &task.Error{Code: task.CodeStoreFails, Message: message}
 }
 
 // storeFails logs an object store error, and returns a generic error for the client, because the original would reveal the blob's id.

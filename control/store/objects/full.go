@@ -14,8 +14,9 @@ const (
 	// fullFor is how long a store counts as full after it has refused a write. A store that has just refused a large
 	// object often accepts small ones, so a successful write proves little.
 	fullFor = 15 * time.Minute
-	// ampleBytes is the free space with which a directory does not count as full, however large its file system is.
-	ampleBytes = 1 << 30
+	// A directory with ampleBytes and ampleInodes free does not count as full, however large its file system is.
+	ampleBytes  = 1 << 30
+	ampleInodes = 100_000
 )
 
 // writeError is the error of a check that could not write its test object.
@@ -90,9 +91,13 @@ func (m *Monitor) NearlyFull() string {
 	return ""
 }
 
-// Full reports whether the store has recently refused this node's writes, or is about to do so.
-func (m *Monitor) Full() bool {
+// LacksSpace reports whether the store is a directory that is full, or is about to be.
+func (m *Monitor) LacksSpace() bool {
 	space := m.Space()
 	lacksBytes := space.LowOnBytes() && space.FreeBytes < ampleBytes
-	return lacksBytes || space.LowOnInodes() || m.store.RefusedRecently()
+	lacksInodes := space.LowOnInodes() && space.FreeInodes < ampleInodes
+	return lacksBytes || lacksInodes
 }
+
+// Full reports whether the store has recently refused this node's writes, or is about to do so.
+func (m *Monitor) Full() bool { return m.LacksSpace() || m.store.RefusedRecently() }

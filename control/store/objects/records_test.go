@@ -114,7 +114,7 @@ func TestOneWrongByteInABundleIsFound(t *testing.T) {
 			content[at]++
 			store, err := connect.Open("file://"+dir, "")
 			n.must(err, os.WriteFile(file, content, 0o600))
-			got, err := objects.Verifier{Store: store, State: n.Snapshot()}.CheckStreams(t.Context(), box, false)
+			got, err := objects.Verifier{Store: store, State: n.Snapshot()}.CheckStreams(t.Context(), box, 0)
 			if err != nil || len(got.Damaged) != 1 || got.Missing != 0 {
 				t.Errorf("byte %d: got %+v and %v, want one damaged stream", at, got, err)
 			}

@@ -81,13 +81,15 @@ func readStream(ctx context.Context, folder objectstore.Folder, name string, byt
 // Streams is the result of CheckStreams.
 type Streams struct {
 	All, Missing int
+	// Unread is how many streams were only looked up.
+	Unread int
 	// Damaged has the ID of the task or batch of each damaged stream, sorted. These streams do not count as missing.
 	Damaged []task.ID
 }
 
-// CheckStreams counts the stored results, input files and bundles of records. With read it verifies the checksums of
-// all their bytes. Otherwise it reads only the bundles, and looks up the rest. The box decrypts the records.
-func (v Verifier) CheckStreams(ctx context.Context, box *seal.Box, read bool) (Streams, error) {
+// CheckStreams counts the stored results, input files and bundles of records. It verifies the checksums of all bundles,
+// and of up to readBytes of the other streams. It only looks up the rest. The box decrypts the records.
+func (v Verifier) CheckStreams(ctx context.Context, box *seal.Box, readBytes int64) (Streams, error) {
 	var mu sync.Mutex
 	var found Streams
 	// count returns the error of a check if that says nothing about the stream.
@@ -108,6 +110,12 @@ func (v Verifier) CheckStreams(ctx context.Context, box *seal.Box, read bool) (S
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(lookupsAtOnce)
 	check := func(st storedStream) {
+		read := st.bytes <= readBytes
+		if read {
+			readBytes -= st.bytes
+		} else {
+			found.Unread++
+		}
 		checks.Go(func() error { return count(st.of, v.checkStream(ctx, st, read)) })
 	}
 	for st := range storedStreams(v.State) {
@@ -115,13 +123,15 @@ func (v Verifier) CheckStreams(ctx context.Context, box *seal.Box, read bool) (S
 			check(st)
 		}
 	}
-	var unread error
+	var failure error
 	for b, m := range bundles(v.State) {
-		if unread = count(b.ID(), v.readBundle(ctx, box, b, m, check)); unread != nil {
+		err := v.readBundle(ctx, box, b, m, check)
+		failure = count(b.ID(), err)
+		if failure != nil {
 			break
 		}
 	}
-	if err := cmp.Or(checks.Wait(), unread); err != nil {
+	if err := cmp.Or(checks.Wait(), failure); err != nil {
 		return Streams{}, err
 	}
 	slices.Sort(found.Damaged)
@@ -138,7 +148,9 @@ func (v Verifier) checkStream(ctx context.Context, st storedStream, read bool) e
 
 // readBundle reads all records of a bundle, and calls do for the streams that they refer to. It goes on after a record
 // that is lost, and then returns that record's error.
-func (v Verifier) readBundle(ctx context.Context, box *seal.Box, b *state.Batch, m state.MovedResults, do func(storedStream)) error {
+func (v Verifier) readBundle(
+	ctx context.Context, box *seal.Box, b *state.Batch, m state.MovedResults, do func(storedStream),
+) error {
 	records := &RecordReader{box: box, folder: folderIn(v.Store, v.State, b.ID()), batch: b, bundle: m.Bundle}
 	var lost error
 	for i := m.First; i < m.End(); i++ {

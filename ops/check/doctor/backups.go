@@ -55,9 +55,15 @@ func backups(b *api.Backups) []Finding {
 	case len(b.Stored) == 0:
 		found = append(found, warn("Run `ecsctl cluster backup now`.", "backups are on, but the object store has none yet"))
 	case !b.Verified:
-		const remedy = "Try again later, because the control node limits how much it reads for this check. " +
-			"A node of release 1.4.0 must be upgraded first."
-		found = append(found, warn(remedy, "the checksum of the newest backup was not verified; %s", DescribeBackups(b)))
+		const remedy = "Backups get checksums once the upgrade from release 1.4.0 is finalized " +
+			"(ops/runbooks/upgrade.md). Until then, run `ecsctl cluster backup test`."
+		const detail = "the newest backup was not verified with a checksum; %s"
+		found = append(found, warn(remedy, detail, DescribeBackups(b)))
+	}
+	if len(b.Stored) > 0 && b.Stored[0].LacksResults {
+		const detail = "the newest backup, %s, lacks results that were deleted or have expired, because the object " +
+			"store was full; the rest of it can be restored"
+		found = append(found, warn("Once the store has space, run `ecsctl cluster backup now`.", detail, b.Stored[0].ID))
 	}
 	for _, id := range b.BatchesWithoutRecords {
 		const detail = "the object store lacks records of batch %s, so neither the cluster nor its backups have all its results"

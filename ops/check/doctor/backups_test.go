@@ -20,6 +20,7 @@ func TestBackupsAreJudged(t *testing.T) {
 		{Warning, api.Backups{Off: "no key"}, "there is none; no key"},
 		{Warning, api.Backups{Stored: stored}, "not verified"},
 		{Warning, api.Backups{Stored: stored, Verified: true, Missing: 2}, "missing or damaged: 2"},
+		{Warning, api.Backups{Stored: []api.Backup{{LacksResults: true}}, Verified: true}, "lacks results"},
 		{Fault, api.Backups{Stored: stored, Problem: "the disk is full"}, "the disk is full"},
 		{Fault, api.Backups{Stored: stored, Unchecked: "no route"}, "unknown whether"},
 		{Fault, api.Backups{Stored: stored, Verified: true, BatchesWithoutRecords: []string{"b1"}}, "batch b1"},

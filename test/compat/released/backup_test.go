@@ -36,7 +36,8 @@ func TestTheBackupInTheStoreOpensWhole(t *testing.T) {
 		if err != nil || layers.Images == 0 || layers.Paused != 1 || len(layers.Broken) > 0 {
 			t.Errorf("got the layers %+v, want whole images and one paused sandbox: %v", layers, err)
 		}
-		if got, err := saved.CheckResults(t.Context(), store, true); err != nil || got.Missing+len(got.Damaged) > 0 || got.All == 0 {
+		got, err := saved.CheckResults(t.Context(), store, 1<<30)
+		if err != nil || got.Missing+got.Unread+len(got.Damaged) > 0 || got.All == 0 {
 			t.Errorf("got the results %+v, want all of them: %v", got, err)
 		}
 	})
