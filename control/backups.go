@@ -21,8 +21,8 @@ func (s *Server) backupsConfig() backups.Config {
 	return c
 }
 
-// runForBackups runs a loop of backups.Service until ctx ends. A restored node waits while the earlier cluster may still
-// run, because its backups would pass for the newest ones of that cluster.
+// runForBackups runs a loop of backups.Service until ctx ends. A restored node waits while the earlier cluster may
+// still run, because its backups would pass for the newest ones of that cluster.
 func (s *Server) runForBackups(ctx context.Context, loop func(context.Context) error) error {
 	if err := wait.Signal(ctx, s.peers.Synced()); err != nil {
 		return err

@@ -42,7 +42,7 @@ type Backup struct {
 	Missing bool
 	// Checksum is the SHA-256 of what the store has of the backup, in hexadecimal. It is empty if it is not known yet.
 	Checksum string
-	// ResultsReleased says that deleted results no longer stay in the store for this backup, because the store was full.
+	// ResultsReleased says that deleted results no longer stay in the store for this backup, because it was full.
 	ResultsReleased bool
 }
 

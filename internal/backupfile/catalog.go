@@ -75,7 +75,8 @@ func (c Catalog) Add(ctx context.Context, e Entry) error {
 	return c.Store.Create(ctx, c.dir()+e.ID+entrySuffix, text)
 }
 
-// Checksum returns what Catalog.Checksum finds after Add. stream is a SHA-256 hash of the backup's stream, and is changed.
+// Checksum returns what Catalog.Checksum finds after Add. stream is a SHA-256 hash of the backup's stream, and is
+// changed.
 func (e Entry) Checksum(stream hash.Hash) (string, error) {
 	text, err := json.Marshal(e)
 	return checksumOf(stream, text), err

@@ -105,6 +105,7 @@ func (c *Client) RemoveBackups(ctx context.Context, choice BackupChoice) (*Remov
 	if choice.DryRun {
 		query.Set("dry_run", "true")
 	}
-	q := call{method: http.MethodDelete, path: "/v2/cluster/backups", query: query, wait: BackupWithin, once: !choice.DryRun}
+	q := call{method: http.MethodDelete, path: "/v2/cluster/backups", query: query, wait: BackupWithin}
+	q.once = !choice.DryRun
 	return fetch[RemovedBackups](ctx, c, q)
 }

@@ -22,7 +22,9 @@ var fullStore = fault{
 
 // backupFaults affect the newest backup.
 var backupFaults = []fault{
-	backupFault("is deleted", func(o backupObjects) error { return errors.Join(o.remove(o.entry), o.remove(o.stream)) }),
+	backupFault("is deleted", func(o backupObjects) error {
+		return errors.Join(o.remove(o.entry), o.remove(o.stream))
+	}),
 	backupFault("loses its folder", func(o backupObjects) error { return o.remove(o.stream) }),
 	backupFault("is cut", func(o backupObjects) error {
 		return o.change(o.stream, o.stream, func(data []byte) []byte { return data[:1000] })
@@ -142,7 +144,8 @@ func fillStore(ctx context.Context, b *blow, n *node) (func() (string, error), e
 func (w *backupWork) storeResults(ctx context.Context, key string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, batchWithin)
 	defer cancel()
-	request := api.TaskRequest{Image: "chaos/beat:1", Command: []string{"beat", "100ms", "0", fmt.Sprint(len(longestOutput))}}
+	command := []string{"beat", "100ms", "0", fmt.Sprint(len(longestOutput))}
+	request := api.TaskRequest{Image: "chaos/beat:1", Command: command}
 	request.Placement.Zones = controlZones // the agents for processes are there too
 	batch, err := w.c.runBatch(ctx, api.BatchRequest{Task: patient(request)}, make([]api.BatchItem, 4), key)
 	if err != nil {

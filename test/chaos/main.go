@@ -80,7 +80,8 @@ func run(args []string) int {
 	flags.BoolVar(&o.store, "store", true, "give the cluster an object store, which fails and hangs, and delete the disks of agents; never with -drill or -mistake")
 	flags.BoolVar(&o.batches, "batches", false, "run detached batches of processes instead of single tasks, with a small max_finished, and read their results only at the end")
 	flags.BoolVar(&o.pauses, "pauses", false, "pause and resume sandboxes instead of running single tasks, on the agents with containers alone")
-	flags.BoolVar(&o.backups, "backups", false, "make backups, delete and damage them, fill the object store, and check what doctor and backup test say")
+	flags.BoolVar(&o.backups, "backups", false,
+		"make backups, delete and damage them, fill the object store, and check what doctor and backup test say")
 	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")
@@ -142,7 +143,8 @@ func (o *options) settle() error {
 	}
 	if o.backups {
 		if !o.store || o.pauses {
-			return errors.New("-backups needs the object store and agents for processes: leave out -store=false, -pauses, -drill and -mistake")
+			return errors.New("-backups needs the object store and agents for processes: " +
+				"leave out -store=false, -pauses, -drill and -mistake")
 		}
 		kinds = append(slices.Concat(kinds, backupFaults), fullStore)
 	}
@@ -201,7 +203,8 @@ var (
 
 // brokenPromise returns the error for some violations.
 func brokenPromise(violations []check.Violation) error {
-	late := []string{"floor", "L2", "L3", "L4", "L5", "L6", "L9", "L10"} // not L1 and L8, because the task or its result may be lost
+	// L1 and L8 are left out, because the task or its result may be lost.
+	late := []string{"floor", "L2", "L3", "L4", "L5", "L6", "L9", "L10"}
 	switch {
 	case len(violations) == 0:
 		return nil
@@ -241,7 +244,8 @@ func chaos(ctx context.Context, o options) (err error) {
 	if o.mistake != "" {
 		tags = "ecs_mistake_" + o.mistake
 	}
-	programs := []string{"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper", "ecs/cmd/ecs-init", "ecs/test/chaos"}
+	programs := []string{"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper",
+		"ecs/cmd/ecs-init", "ecs/test/chaos"}
 	if o.backups {
 		programs = append(programs, "ecs/cmd/ecsctl")
 	}

@@ -19,7 +19,7 @@ import (
 	"ecs/test/simulation"
 )
 
-// withHourlyBackups is withBackups with the default interval, so that every backup in a short test has a special reason.
+// withHourlyBackups is withBackups with the default interval, so that no backup in a short test is simply due.
 func withHourlyBackups(t *testing.T, o simulation.Options, f func(backedUp)) {
 	withBackups(t, o, func(c backedUp) {
 		_, err := c.admin().ChangeSettings(c.T.Context(), map[string]*string{"backup_interval": new("1h")})
@@ -68,7 +68,9 @@ func (c backedUp) damages() map[string]func(e, older backupfile.Entry) {
 		"cut":       change(streamOf, func(data []byte) []byte { return data[:1000] }),
 		"longer":    change(streamOf, func(data []byte) []byte { return append(data, 0) }),
 		"flipped":   change(streamOf, flipByte),
-		"renamed":   change(entryOf, func(text []byte) []byte { return bytes.Replace(text, []byte(`"name":"`), []byte(`"name":"x`), 1) }),
+		"renamed": change(entryOf, func(text []byte) []byte {
+			return bytes.Replace(text, []byte(`"name":"`), []byte(`"name":"x`), 1)
+		}),
 		"replaced": func(e, older backupfile.Entry) {
 			content, err := c.store.Read(c.T.Context(), streamOf(older), 0, 1<<20)
 			c.must(err)
@@ -139,7 +141,10 @@ func TestAnUnreadableBackupIsReplaced(t *testing.T) {
 	withHourlyBackups(t, simulation.Options{Controls: 1, Agents: 1}, func(c backedUp) {
 		e := c.backUp()
 		c.failFor(streamOf(e), func(context.Context, string, string) error { return syscall.EIO })
-		c.Until(90*time.Second, "a replacement", func() bool { got := c.status(); return got.Missing == 1 && got.Problem == "" })
+		c.Until(90*time.Second, "a replacement", func() bool {
+			got := c.status()
+			return got.Missing == 1 && got.Problem == ""
+		})
 	})
 }
 
@@ -161,7 +166,8 @@ func TestAStoreThatIsDownHasLostNoBackup(t *testing.T) {
 		}
 		c.store.Fail(nil)
 		time.Sleep(time.Minute)
-		if got := c.checked(); !got.Verified || got.Missing > 0 || got.Stored[0].ID != e.ID || len(c.objectsOf(result.ID)) == 0 {
+		got := c.checked()
+		if !got.Verified || got.Missing > 0 || got.Stored[0].ID != e.ID || len(c.objectsOf(result.ID)) == 0 {
 			c.T.Errorf("got %+v, want the same backup with its results", got)
 		}
 	})
@@ -184,7 +190,8 @@ func TestAStoreThatLosesEveryBackupIsNotFlooded(t *testing.T) {
 		}
 		written.Store(0)
 		time.Sleep(10 * time.Minute)
-		if got := c.status(); written.Load() > 23 || !strings.Contains(got.Problem, "damaged") || !stores(got, good.ID) {
+		got := c.status()
+		if written.Load() > 23 || !strings.Contains(got.Problem, "damaged") || !stores(got, good.ID) {
 			c.T.Errorf("got %+v after %d more backups", got, written.Load())
 		}
 	})
@@ -233,7 +240,7 @@ func TestDeletingResultsFreesABucketThatRefusesWrites(t *testing.T) {
 			}
 			saved := c.wantWhole(e)
 			c.store.Fail(nil)
-			c.Until(20*time.Second, "a backup with all its results", func() bool { return c.status().Stored[0].ID != e.ID })
+			c.Until(20*time.Second, "a new backup", func() bool { return c.status().Stored[0].ID != e.ID })
 
 			c.comeBack(saved)
 			c.wantStdout(stays, 20_000)

@@ -64,7 +64,8 @@ func TestStatementsAboutBackupsComeFromTheStore(t *testing.T) {
 
 	// after begins a line that tests a copy of the store, in which a command has changed the first matching file.
 	after := func(pattern, command string) string {
-		const line = "cd %s; rm -rf store; cp -a %s store; f=$(ls store/*/%s | head -1); %s; ecsctl cluster backup test file://%[1]s/store --key key"
+		const line = "cd %s; rm -rf store; cp -a %s store; f=$(ls store/*/%s | head -1); %s; " +
+			"ecsctl cluster backup test file://%[1]s/store --key key"
 		return fmt.Sprintf(line, m.dir, store, pattern, command)
 	}
 	const overwrite = "printf damage | dd of=$f bs=1 seek=20 conv=notrunc"
@@ -120,7 +121,8 @@ func TestDeletionsFreeAFullFileSystem(t *testing.T) {
 	c.prints(t, "wait", task)
 	m.must("seq 4 >" + m.in("items"))
 	newBatch := func() string {
-		id := c.prints(t, "batch", "run", "--detach", "--input", m.in("items"), images.Busybox, "sh", "-c", "seq 100000")
+		id := c.prints(t, "batch", "run", "--detach", "--input", m.in("items"),
+			images.Busybox, "sh", "-c", "seq 100000")
 		c.prints(t, "batch", "results", id)
 		return id
 	}

@@ -25,7 +25,8 @@ const backupPublicKey = "/etc/ecs/backup.pub"
 func clusterBackup(e *cli.Env) *cobra.Command {
 	var dir, public, dataDir string
 	var keep int
-	c := &cobra.Command{Use: "backup", Args: cli.NoArgs, Short: "Turn on, list, test and delete backups, or write one to a file",
+	c := &cobra.Command{Use: "backup", Args: cli.NoArgs,
+		Short: "Turn on, list, test and delete backups, or write one to a file",
 		Long: "A backup has the cluster's state, its CA and its keys, and is encrypted. A cluster with an\n" +
 			"object store writes one there every hour, once `ecsctl cluster init` or `ecsctl cluster backup enable`\n" +
 			"has given it a key. `ecsctl cluster restore` brings the cluster back.\n\n" +
@@ -38,7 +39,8 @@ func clusterBackup(e *cli.Env) *cobra.Command {
 	c.Flags().IntVar(&keep, "keep", 14, "keep the newest `N` backups of the cluster and remove older ones")
 	c.Flags().StringVar(&public, "public-key", backupPublicKey, "`FILE` with the public key for backups")
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
-	c.AddCommand(backupEnable(e), backupNow(e), backupList(e), backupRemove(e), backupKey(e), backupOpen(e), backupTest(e))
+	c.AddCommand(backupEnable(e), backupNow(e), backupList(e), backupRemove(e))
+	c.AddCommand(backupKey(e), backupOpen(e), backupTest(e))
 	return local.Command(c, "`ecsctl cluster backup now` and `ecsctl cluster snapshot FILE` work on any system", func(ctx context.Context, _ []string) error {
 		if keep < 1 {
 			return cli.Usagef("--keep %d: want at least 1", keep)

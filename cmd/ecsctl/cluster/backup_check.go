@@ -22,7 +22,8 @@ func backupTest(e *cli.Env) *cobra.Command {
 		Long: "Start a temporary control node with a copy of the newest backup, on loopback ports, and check that\n" +
 			"it becomes ready. Then read the backup's layers, results and input files from the object\n" +
 			"store, and fail if one is damaged or a layer is missing. The newest backup in a store must have\n" +
-			"all results and input files too. For other backups, missing ones are only counted, because they expire.\n\n" +
+			"all results and input files too. For other backups, missing ones are only counted,\n" +
+			"because they expire.\n\n" +
 			"The command changes nothing in the cluster or the store. The machine needs\n" +
 			"the package ecs-control, but need not belong to the cluster.",
 		Example: "  ecsctl cluster backup test s3://my-bucket --key backup.key\n  ecsctl cluster backup test /var/backups/ecs --key backup.key"}

@@ -61,8 +61,8 @@ func backupNow(e *cli.Env) *cobra.Command {
 
 func backupList(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "ls [STORE-URL]", Short: "List the cluster's backups, or all backups in an object store",
-		Long: "List the backups that are in the cluster's object store now, the newest first. With the URL of a store,\n" +
-			"the command looks them up itself, and needs neither a cluster nor the key for backups.",
+		Long: "List the backups that are in the cluster's object store now, the newest first. With the URL of\n" +
+			"a store, the command looks them up itself, and needs neither a cluster nor the key for backups.",
 		Example: "  ecsctl cluster backup ls\n  ecsctl cluster backup ls s3://my-bucket"}
 	var source sourceFlags
 	source.defineCredentials(c)

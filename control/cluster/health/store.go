@@ -52,7 +52,8 @@ func backupWarnings(b *api.Backups) (warnings []string) {
 	}
 	const runbook = " (runbook: A backup is missing or damaged)"
 	if b.Missing > 0 {
-		warnings = append(warnings, fmt.Sprint("backups that are missing or damaged in the object store: ", b.Missing, runbook))
+		const text = "backups that are missing or damaged in the object store: "
+		warnings = append(warnings, fmt.Sprint(text, b.Missing, runbook))
 	}
 	for _, id := range b.BatchesWithoutRecords {
 		warnings = append(warnings, "the object store lacks records of batch "+id+", which the backups need"+runbook)

@@ -64,7 +64,8 @@ type Store struct {
 
 // NewStore returns a Store. The callback returns the cluster's current state.
 func NewStore(cfg Config, snapshot func() *state.Snapshot) *Store {
-	s := &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult,
+	s := &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(),
+		setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult,
 		memory: shares.NewPool(allMemory), parts: sync.Pool{New: func() any { return new(wholePart) }}}
 	s.uploader.Refused = s.noteRefusal
 	return s

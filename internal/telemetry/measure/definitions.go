@@ -88,9 +88,11 @@ func clusterMetrics() []Definition {
 		{Name: "ecs_tasks", Kind: Gauge, Program: Control, Labels: []string{"state"}, Help: "Stored tasks: waiting, backing_off (wait for a retry), paused, on_nodes or finished."},
 		{Name: "ecs_queue_age_seconds", Kind: Gauge, Program: Control, Help: "How long the first task in the queue has been waiting for a node; 0 if none waits."},
 		{Name: "ecs_object_store_up", Kind: Gauge, Program: Control, Help: "1 if this node could write, read and delete its last test object. Absent without an object store."},
-		{Name: "ecs_object_store_free_bytes", Kind: Gauge, Program: Control, Help: "Free space on the file system of an object store in a directory."},
+		{Name: "ecs_object_store_free_bytes", Kind: Gauge, Program: Control,
+			Help: "Free space on the file system of an object store in a directory."},
 		{Name: "ecs_object_store_size_bytes", Kind: Gauge, Program: Control, Help: "Size of that file system."},
-		{Name: "ecs_object_store_free_inodes", Kind: Gauge, Program: Control, Help: "Free inodes on that file system, if it limits them."},
+		{Name: "ecs_object_store_free_inodes", Kind: Gauge, Program: Control,
+			Help: "Free inodes on that file system, if it limits them."},
 		{Name: "ecs_object_store_size_inodes", Kind: Gauge, Program: Control, Help: "All inodes of that file system."},
 		{Name: "ecs_results_not_stored", Kind: Gauge, Program: Control, Help: "Results that are only on an agent, and wait to be copied to the object store."},
 		{Name: "ecs_records_deleted_early", Kind: Gauge, Program: Control, Help: "Finished tasks that max_finished has deleted before their retention ended, yesterday and today (UTC)."},
@@ -110,9 +112,14 @@ func clusterMetrics() []Definition {
 		{Name: "ecs_comparison_timestamp_seconds", Kind: Gauge, Program: Control, Help: "When the states of the control nodes were last compared, in Unix time. It is absent until this node has learned of a comparison."},
 		{Name: "ecs_comparison_nodes", Kind: Gauge, Program: Control, Labels: []string{"result"}, Help: "Control nodes by their result in the last comparison: equal, different, undecided or skipped."},
 		{Name: "ecs_backup_timestamp_seconds", Kind: Gauge, Program: Control, Help: "When the cluster was last backed up into its object store or to a file, in Unix time; 0: never."},
-		{Name: "ecs_backup_overdue", Kind: Gauge, Program: Control, Help: "1 if the first backup into the object store has failed, a later one is more than 15 min late, or the newest one is missing or damaged."},
-		{Name: "ecs_backups_missing", Kind: Gauge, Program: Control, Help: "Backups that are missing or damaged in the object store. They count until they expire or an admin removes them."},
-		{Name: "ecs_batches_without_records", Kind: Gauge, Program: Control, Help: "Batches of whose records this node has found some missing in the object store."},
+		{Name: "ecs_backup_overdue", Kind: Gauge, Program: Control,
+			Help: "1 if the first backup into the object store has failed, a later one is more than 15 min late, " +
+				"or the newest one is missing or damaged."},
+		{Name: "ecs_backups_missing", Kind: Gauge, Program: Control,
+			Help: "Backups that are missing or damaged in the object store. " +
+				"They count until they expire or an admin removes them."},
+		{Name: "ecs_batches_without_records", Kind: Gauge, Program: Control,
+			Help: "Batches of whose records this node has found some missing in the object store."},
 	}
 }
 

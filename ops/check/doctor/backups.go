@@ -45,7 +45,8 @@ func backups(b *api.Backups) []Finding {
 	var found []Finding
 	switch {
 	case b.Problem != "":
-		found = append(found, fault(seeRunbook(backupRunbook), "a backup is overdue: %s; %s", b.Problem, DescribeBackups(b)))
+		const detail = "a backup is overdue: %s; %s"
+		found = append(found, fault(seeRunbook(backupRunbook), detail, b.Problem, DescribeBackups(b)))
 	case b.Off != "":
 		found = append(found, backupsAreOff(b))
 	case b.Unchecked != "" && len(b.Stored) > 0:
@@ -53,7 +54,8 @@ func backups(b *api.Backups) []Finding {
 	case b.Missing > 0:
 		found = append(found, warn(seeRunbook(lostBackupRunbook), "%s", DescribeBackups(b)))
 	case len(b.Stored) == 0:
-		found = append(found, warn("Run `ecsctl cluster backup now`.", "backups are on, but the object store has none yet"))
+		const detail = "backups are on, but the object store has none yet"
+		found = append(found, warn("Run `ecsctl cluster backup now`.", detail))
 	case !b.Verified:
 		const remedy = "Backups get checksums once the upgrade from release 1.4.0 is finalized " +
 			"(ops/runbooks/upgrade.md). Until then, run `ecsctl cluster backup test`."
@@ -63,10 +65,12 @@ func backups(b *api.Backups) []Finding {
 	if len(b.Stored) > 0 && b.Stored[0].LacksResults {
 		const detail = "the newest backup, %s, lacks results that were deleted or have expired, because the object " +
 			"store was full; the rest of it can be restored"
-		found = append(found, warn("Once the store has space, run `ecsctl cluster backup now`.", detail, b.Stored[0].ID))
+		const remedy = "Once the store has space, run `ecsctl cluster backup now`."
+		found = append(found, warn(remedy, detail, b.Stored[0].ID))
 	}
 	for _, id := range b.BatchesWithoutRecords {
-		const detail = "the object store lacks records of batch %s, so neither the cluster nor its backups have all its results"
+		const detail = "the object store lacks records of batch %s, so neither the cluster nor its backups " +
+			"have all its results"
 		found = append(found, fault(seeRunbook(lostBackupRunbook), detail, id))
 	}
 	if len(found) > 0 {
@@ -77,7 +81,9 @@ func backups(b *api.Backups) []Finding {
 
 func backupsAreOff(b *api.Backups) Finding {
 	const recently = 48 * time.Hour // ecs-backup.timer runs once a day
-	f := warn("See ops/runbooks/backup.md. Without a backup, API keys, images and paused sandboxes are lost with the control nodes.", "%s", DescribeBackups(b))
+	const remedy = "See ops/runbooks/backup.md. " +
+		"Without a backup, API keys, images and paused sandboxes are lost with the control nodes."
+	f := warn(remedy, "%s", DescribeBackups(b))
 	if time.Since(b.LastFile) < recently {
 		f.Severity = Advice
 	}

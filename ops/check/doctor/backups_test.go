@@ -25,7 +25,8 @@ func TestBackupsAreJudged(t *testing.T) {
 		{Fault, api.Backups{Stored: stored, Unchecked: "no route"}, "unknown whether"},
 		{Fault, api.Backups{Stored: stored, Verified: true, BatchesWithoutRecords: []string{"b1"}}, "batch b1"},
 	} {
-		if got := backups(&c.backups); len(got) != 1 || got[0].Severity != c.want || !strings.Contains(got[0].Detail, c.says) {
+		got := backups(&c.backups)
+		if len(got) != 1 || got[0].Severity != c.want || !strings.Contains(got[0].Detail, c.says) {
 			t.Errorf("got %+v, want %s with %q", got, c.want, c.says)
 		}
 	}

@@ -62,7 +62,9 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 		ofStatus("certificates", certificates),
 		withLeader(Check{"agents", func(ctx context.Context) []Finding { return allAgents(ctx, client, status.Voters) }}),
 		withLeader(Check{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }}),
-		withLeader(Check{"backups", func(ctx context.Context) []Finding { return backups(CheckBackups(ctx, client, status, true)) }}),
+		withLeader(Check{"backups", func(ctx context.Context) []Finding {
+			return backups(CheckBackups(ctx, client, status, true))
+		}}),
 		withLeader(visitor.Check(client)),
 		withLeader(ofStatus("scaler", scaler)),
 	}

@@ -25,8 +25,10 @@ func data(c *api.Cluster) []Finding {
 		found = []Finding{fault(seeDamagedData, "replicas: %s", DescribeComparison(c))}
 	}
 	for _, w := range c.Health.Warnings {
-		if text, section, ok := strings.Cut(w, namesRunbook); ok && !slices.Contains(ownChecks, strings.TrimSuffix(section, ")")) {
-			found = append(found, warn(fmt.Sprintf("See %q in the runbooks.", strings.TrimSuffix(section, ")")), "%s", text))
+		text, section, ok := strings.Cut(w, namesRunbook)
+		section = strings.TrimSuffix(section, ")")
+		if ok && !slices.Contains(ownChecks, section) {
+			found = append(found, warn(seeRunbook(section), "%s", text))
 		}
 	}
 	return found

@@ -30,16 +30,18 @@ func objectStore(s *api.ObjectStore, err error) []Finding {
 	}
 	var found []Finding
 	if s.RefusesWrites {
-		const detail = "%s is full or refuses writes, so pauses and backups fail, and new results stay on the agents: %s"
-		found = append(found, fault(seeRunbook(fullStoreRunbook)+" Otherwise: "+storeRemedy(s.URL), detail, s.URL, s.Problem))
+		const detail = "%s is full or refuses writes, so pauses and backups fail, " +
+			"and new results stay on the agents: %s"
+		remedy := seeRunbook(fullStoreRunbook) + " Otherwise: " + storeRemedy(s.URL)
+		found = append(found, fault(remedy, detail, s.URL, s.Problem))
 	} else if s.Problem != "" {
 		found = append(found, fault(storeRemedy(s.URL), "%s does not work, so new results stay on the agents and stored ones may be unreadable: %s", s.URL, s.Problem))
 	}
 	if s.NearlyFull != "" && !s.RefusesWrites {
 		found = append(found, warn(seeRunbook(fullStoreRunbook), "%s is nearly full: %s", s.URL, s.NearlyFull))
 	} else if s.RefusedRecently && s.Problem == "" {
-		found = append(found, Finding{Severity: Advice, Remedy: seeRunbook(fullStoreRunbook),
-			Detail: s.URL + " accepts a test object, but has refused a write in the last 15 minutes, as a full store does"})
+		const detail = " accepts a test object, but has refused a write in the last 15 minutes, as a full store does"
+		found = append(found, Finding{Severity: Advice, Remedy: seeRunbook(fullStoreRunbook), Detail: s.URL + detail})
 	}
 	if !s.Enabled {
 		found = append(found, Finding{Severity: Advice, Detail: s.URL + " is not used until the upgrade of the cluster is finalized",

@@ -45,7 +45,8 @@ func (r *report) backups(h *History) {
 	}
 	for _, batch := range sorted(h.Backups.Freed) {
 		if !h.Backups.Freed[batch] {
-			r.add("L10", "the results of batch %s were still in the full store %s after their deletion", batch, FreedWithin)
+			const text = "the results of batch %s were still in the full store %s after their deletion"
+			r.add("L10", text, batch, FreedWithin)
 		}
 	}
 	for _, by := range []string{Doctor, BackupTest} {

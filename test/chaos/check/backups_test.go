@@ -13,7 +13,8 @@ func TestVerdictsOnBackupsMustBeTrue(t *testing.T) {
 		{"floor", func(b *Backups) { b.Verdicts = b.Verdicts[:1] }},
 		{"floor", func(b *Backups) { b.Replaced = 0 }},
 	} {
-		seen := &Backups{Verdicts: []Verdict{{By: Doctor}, {By: BackupTest}}, Replaced: 1, Freed: map[string]bool{"b1": true}}
+		seen := &Backups{Verdicts: []Verdict{{By: Doctor}, {By: BackupTest}}, Replaced: 1,
+			Freed: map[string]bool{"b1": true}}
 		tt.change(seen)
 		var r report
 		r.backups(&History{Backups: seen})

@@ -124,7 +124,7 @@ func (s *Server) Set(state State) {
 	s.changed = make(chan struct{})
 }
 
-// SetFull makes the server refuse new objects with 507, as MinIO does when its disks are full. This applies in every state.
+// SetFull makes the server refuse new objects with 507 in every state, as MinIO does when its disks are full.
 func (s *Server) SetFull(full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
