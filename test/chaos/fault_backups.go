@@ -12,8 +12,9 @@ import (
 	"ecs/test/chaos/check"
 )
 
-// replacedWithin is how long a fault of a backup waits for the replacement, which other faults may delay.
-const replacedWithin = 30 * second
+// replacedWithin is how long a fault of a backup waits for the replacement. A leader begins that within 20 s. If it is
+// killed then, the next leader waits another 20 s for that backup.
+const replacedWithin = 50 * second
 
 // fullStore is a fault that the backups' lane causes, because it needs a backup that holds results.
 var fullStore = fault{

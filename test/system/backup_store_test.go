@@ -143,6 +143,7 @@ func TestDeletionsFreeAFullFileSystem(t *testing.T) {
 	c.answers(t, 1, doctor, "is full or refuses writes", "The object store is full")
 	c.prints(t, "batch", "rm", forBytes)
 	awaitGone(t, store+"/*/"+forBytes+"*")
+	c.answers(t, 0, doctor) // the control node measures the store, which it would otherwise do up to 15 s later
 	harness.Within(t, time.Minute, "a backup with all its results", func() bool {
 		_, err := m.sh(test)
 		return err == nil
