@@ -17,6 +17,7 @@ import (
 	"ecs/agent/disk"
 	"ecs/agent/disk/disktest"
 	"ecs/agent/images/blobs"
+	"ecs/agent/images/cache"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/internal/telemetry/measure"
@@ -382,5 +383,26 @@ func TestAnEngineWhoseLayersCannotBeFoundGetsTheRealLayer(t *testing.T) {
 		b.config = []byte("{}")
 		b.want("h", "h")
 		b.after(0, "h")
+	})
+}
+
+func TestAnAgentThatDiesBeforeItHasFilledAStubDoesNotUseTheImage(t *testing.T) {
+	dirs := t.TempDir() + "/*"
+	withStored(t, func(b *storedBench) {
+		b.want("h", "h")
+		b.Prune()
+		b.Settings.LayerDirs = dirs
+		b.holes = map[string]int64{"h": 1 << 20}
+		b.config = []byte("{}")
+		b.onLoad = func(ctx context.Context, archive io.Reader) error {
+			loadErr := b.load(ctx, archive)
+			restarted := cache.Open(cache.Config{Engine: b, Repository: b.cfg.Repository, Dir: b.cfg.Dir})
+			_, err := restarted.Find(ctx, cache.Query{Name: "h"})
+			if !errors.Is(err, runtime.ErrNoImage) {
+				b.t.Errorf("the next process of the agent would find the incomplete image: got %v", err)
+			}
+			return loadErr
+		}
+		b.want("h", "h")
 	})
 }

@@ -145,6 +145,10 @@ func (l *Load) reusePulled(ctx context.Context, c *Catalog) {
 	}
 }
 
+// SaveIncomplete writes to the disk that the image is incomplete, and reports whether that has worked. Until then, the
+// file may still list an earlier copy of the image, which the engine no longer has, as complete.
+func (l *Load) SaveIncomplete() bool { return l.images.file.Write(&l.images.mu, l.images.entries) }
+
 // Overtaken reports whether a concurrent Load has finished loading the same image. If so, it sets OnlyVerify.
 func (l *Load) Overtaken() bool {
 	l.images.mu.Lock()

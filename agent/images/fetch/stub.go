@@ -13,8 +13,11 @@ import (
 	"ecs/agent/runtime/unpackstore/unpack"
 )
 
-// errNoStubDir means that the engine keeps its layers elsewhere than the agent has assumed.
-var errNoStubDir = errors.New("the directory of a loaded layer was not found")
+var (
+	// errNoStubDir means that the engine keeps its layers elsewhere than the agent has assumed.
+	errNoStubDir = errors.New("the directory of a loaded layer was not found")
+	errNotListed = errors.New("the agent can't save its list of images; its log says why")
+)
 
 // stub is a layer with a single empty file, which the engine gets instead of a layer with sparse files.
 //
@@ -45,7 +48,8 @@ func writeStub(w *tarWriter) stub {
 func (s stub) emptyDir(layerDirs string) (string, error) {
 	dirs, _ := filepath.Glob(layerDirs) // An invalid pattern matches nothing.
 	for _, dir := range dirs {
-		if os.Remove(filepath.Join(dir, s.marker)) == nil {
+		err := os.Remove(filepath.Join(dir, s.marker))
+		if err == nil {
 			return dir, nil
 		}
 	}
@@ -54,9 +58,14 @@ func (s stub) emptyDir(layerDirs string) (string, error) {
 
 // sendWithStubs is like send for an image whose layers with holes are replaced by stubs. It also unpacks those layers.
 func (l *loader) sendWithStubs(ctx context.Context, a *archive) error {
+	// The engine takes an image with empty stubs for complete. If the agent dies, only the Catalog knows better.
+	saved := a.load.SaveIncomplete()
+	if !saved {
+		return errNotListed
+	}
 	// The engine may have an incomplete image from an earlier process of the agent. The new image has other stubs, and
-	// would take away the tag through which the old one can be removed. The error only says that there is no such
-	// image.
+	// would take away the tag through which the old one can be removed. Usually there is no such image, so the error is
+	// ignored.
 	_ = l.cfg.Engine.Remove(ctx, a.load.Tag)
 	if err := l.send(ctx, a); err != nil {
 		return err
@@ -78,7 +87,8 @@ func (a *archive) fillStubs(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := unpack.Layer(ctx, dir, a.recipe.Layers[i].source(&a.arrived, true), budget); err != nil {
+		source := a.recipe.Layers[i].source(&a.arrived, true)
+		if _, err := unpack.Layer(ctx, dir, source, budget); err != nil {
 			return err
 		}
 	}
