@@ -35,7 +35,8 @@ func (c *container) restoreFiles(ctx context.Context) error {
 	}
 	root, dirs := files.path("root"), layers.ImageDirs()
 	hasIndex := overlaymount.IndexOf(files.rootMount(), layers.Base) != ""
-	if err := overlaymount.CopyUpScattered(ctx, root, dirs, hasIndex, budget.Bytes); err != nil || hasIndex {
+	err = overlaymount.CopyUpScattered(ctx, root, dirs, hasIndex, budget.Bytes)
+	if err != nil || hasIndex {
 		return err
 	}
 	return overlaymount.Relink(ctx, root, dirs, budget)

@@ -1,7 +1,6 @@
 package overlaymount
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -51,7 +50,10 @@ func CopyUpScattered(ctx context.Context, root string, layers []string, hasIndex
 				continue
 			}
 			maxBytes -= bytes
-			if err := cmp.Or(context.Cause(ctx), copyUpExactly(overlay, layer, name)); err != nil {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err := copyUpExactly(overlay, layer, name); err != nil {
 				return fmt.Errorf("restore the holes of the saved files: %w", err)
 			}
 		}
@@ -100,7 +102,13 @@ func copyUpExactly(overlay *os.File, layer, name string) error {
 	}
 	to := os.NewFile(uintptr(fd), name)
 	defer to.Close()
-	if err := cmp.Or(to.Truncate(before.Size), copyExtents(to, from), copyCapabilities(to, from)); err != nil {
+	if err := to.Truncate(before.Size); err != nil {
+		return err
+	}
+	if err := copyExtents(to, from); err != nil {
+		return err
+	}
+	if err := copyCapabilities(to, from); err != nil {
 		return err
 	}
 	times := []unix.Timespec{before.Atim, before.Mtim}

@@ -81,7 +81,8 @@ func (c *Committer) Since(t *task.Task) Since {
 		if l == nil || l.Lost {
 			return Since{Layers: image.Layers[:i], Room: since.Room}
 		}
-		if since.Room -= countedBytes(sn, l); l.Changes {
+		since.Room -= countedBytes(sn, l)
+		if l.Changes {
 			changes += l.Bytes
 		}
 	}

@@ -90,7 +90,8 @@ func (x *extraction) applyAll(ctx context.Context) error {
 	for ctx.Err() == nil {
 		h, data, err := x.entries.Next()
 		if err == io.EOF {
-			return x.scattered.mark("/")
+			x.scattered.mark("/")
+			return nil
 		}
 		if err == nil {
 			err = x.apply(ctx, h, data)
@@ -114,8 +115,11 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 		return nil
 	}
 	at, err := x.makeParent(path.Join("/", name))
-	if err != nil || at == "/" && data == nil {
+	if err != nil {
 		return err
+	}
+	if at == "/" && data == nil {
+		return nil // The root directory keeps its metadata.
 	}
 	need := x.footprint.Add(at, data.OnDisk())
 	x.result.Bytes += need
@@ -124,13 +128,14 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 	case written > x.budget.Bytes:
 		return ErrTooLarge
 	case at == "/":
-		return nil
+		return nil // The entry is skipped. Its data was counted, because skipping it takes time.
 	case strings.HasPrefix(path.Base(at), whiteoutPrefix):
 		return writeWhiteout(h, at)
 	}
 	x.scattered.note(at, h.Size, data)
 	f := file{Header: h, path: at, data: data, content: x.entries, buffer: x.buffer}
-	if err := f.write(ctx); err != nil || h.Typeflag != tar.TypeDir {
+	err = f.write(ctx)
+	if err != nil || h.Typeflag != tar.TypeDir {
 		return err
 	}
 	if x.result.Implies {
@@ -176,7 +181,14 @@ func (x *extraction) makeImplied(dir string) error {
 		return err
 	}
 	x.result.Implies = true
-	return cmp.Or(os.Mkdir(dir, 0o755), os.Lchown(dir, 0, 0), unix.Lsetxattr(dir, overlaymount.ImpliedMark, nil, 0))
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	// The new directory may have inherited the group of its parent.
+	if err := os.Lchown(dir, 0, 0); err != nil {
+		return err
+	}
+	return unix.Lsetxattr(dir, overlaymount.ImpliedMark, nil, 0)
 }
 
 func restoreTimes(list io.Reader) error {

@@ -70,7 +70,13 @@ func (f file) write(ctx context.Context) error {
 	if err := os.Lchown(f.path, f.Uid, f.Gid); err != nil {
 		return err
 	}
-	return cmp.Or(f.setAttributes(), f.setMode(), f.setTimes())
+	if err := f.setAttributes(); err != nil {
+		return err
+	}
+	if err := f.setMode(); err != nil {
+		return err
+	}
+	return f.setTimes()
 }
 
 func (f file) replace(ctx context.Context) error {

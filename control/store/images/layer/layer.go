@@ -89,7 +89,8 @@ func measure(entries *sparse.Reader, limit int64) (total, holes int64, _ error) 
 		if strings.HasPrefix(path.Clean(h.Name)+"/", "../") {
 			return 0, 0, invalid(fmt.Sprintf("the layer has the file %.200q, which is outside of the image", h.Name))
 		}
-		if total += footprint.Add(path.Join("/", h.Name), data.OnDisk()); total > limit {
+		total += footprint.Add(path.Join("/", h.Name), data.OnDisk())
+		if total > limit {
 			return 0, 0, TooLarge(limit)
 		}
 		if h.Typeflag == tar.TypeReg {
