@@ -6,11 +6,29 @@ import (
 	"testing"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+	"ecs/test/images"
 )
 
 func TestHolesStayHoles(t *testing.T) {
 	t.Parallel()
-	ownCluster(t, "--controls", "1", "--agents", "2", "--runtime", "direct", "--set", "a2.runtime=docker").checkHoles(t)
+	c := ownCluster(t, "--controls", "1", "--agents", "2", "--runtime", "direct", "--set", "a2.runtime=docker")
+	c.checkHoles(t)
+	t.Run("in a volume of Docker Engine", c.checkHolesInAVolume)
+}
+
+func (c *cluster) checkHolesInAVolume(t *testing.T) {
+	if err := images.EnsureTree(t.Context(), harness.Engine); err != nil {
+		t.Fatal(err)
+	}
+	b := c.openBox(t, api.TaskRequest{Image: images.Tree, Placement: onNode("a2")})
+	b.sh(t, "truncate -s 200M /srv/volume/sparse")
+	for range 2 {
+		b.pause(t)
+		b.resume(t)
+		b.sh(t, "echo a >>/srv/volume/sparse")
+	}
+	b.commitSmall(t, "volume")
 }
 
 // checkHoles needs a cluster whose agent a1 starts containers directly, and whose agent a2 leaves that to Docker
@@ -22,6 +40,7 @@ func (c *cluster) checkHoles(t *testing.T) {
 			b.sh(t, `set -e; truncate -s 200M /sparse; for file in /scattered /linked; do
 				for at in $(seq 0 4 120); do echo $at | dd of=$file bs=1M seek=$at conv=notrunc status=none; done
 			done; ln /linked /linked2; chmod 4755 /scattered; touch -d 2001-02-03 /scattered`)
+			b.sh(t, "for i in $(seq 70); do echo $i >/small$i; done; truncate -s 9999999 /small*")
 			const list = "stat -c '%s %a %h %Y' /scattered /linked; md5sum /scattered"
 			want := b.sh(t, list)
 			b.pause(t)
@@ -29,7 +48,7 @@ func (c *cluster) checkHoles(t *testing.T) {
 			if got := b.sh(t, list); got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}
-			b.sh(t, "echo a | tee -a /sparse /scattered /linked")
+			b.sh(t, "echo a | tee -a /sparse /scattered /linked /small*")
 			// The image shows whether the holes were filled. In gVisor, stat cannot.
 			b.commitSmall(t, "appended-"+node)
 		})

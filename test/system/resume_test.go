@@ -85,7 +85,7 @@ func (b box) replaceByFork(t *testing.T) box {
 func (c resumes) randomOperations(t *testing.T) {
 	request := api.TaskRequest{Image: images.Tree, Capabilities: "docker"}
 	if !c.direct { // Docker Engine's overlays cannot rename a directory of the image.
-		request.Env = []string{"KEEP_DIRECTORIES=1"}
+		request.Env = []string{"KEEP_DIRECTORIES=1", "VOLUMES=/srv/volume /var/new/volume"}
 	}
 	for seed := range scale.Of(1, 6) {
 		request.SaveEvery = nil

@@ -20,6 +20,7 @@ import (
 	"ecs/agent/runtime/unpackstore/unpack"
 	"ecs/internal/tarfile"
 	"ecs/internal/tarfile/packed"
+	"ecs/internal/tarfile/sparse"
 )
 
 const (
@@ -31,6 +32,9 @@ const (
 	// Layers are written to an archive one after the other. To save round trips, up to layersAhead layers of at most
 	// maxAhead bytes each are downloaded into memory in advance.
 	layersAhead, maxAhead = 8, 4 << 20
+
+	// maxHolesWithVolumes is how many bytes of holes an image can have and still get volumes from the engine.
+	maxHolesWithVolumes = 16 << 20
 )
 
 // errWrongSize means that a registry's manifest states a wrong size for an intact layer. The archive must be corrected
@@ -144,10 +148,19 @@ func (a *archive) knownIDs() []string {
 }
 
 // config returns the image's configuration. It names the layers by the digests that the engine knows.
+//
+// An image with large holes loses its volumes, which become ordinary directories as with direct starts. The engine
+// would copy each volume's files for every container, and fill their holes until the disk is full.
 func (a *archive) config() ([]byte, error) {
+	var holes int64
+	for _, l := range a.recipe.Layers {
+		holes = sparse.AddHoles(holes, l.Holes)
+	}
+	keepsVolumes := holes <= maxHolesWithVolumes
 	known := a.knownIDs()
 	same := func(id string, l Layer) bool { return id == l.DiffID }
-	if slices.EqualFunc(known, a.recipe.Layers[:len(known)], same) {
+	keepsIDs := slices.EqualFunc(known, a.recipe.Layers[:len(known)], same)
+	if keepsIDs && keepsVolumes {
 		return a.recipe.Config, nil
 	}
 	var c imageConfig
@@ -155,6 +168,9 @@ func (a *archive) config() ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", ErrBadConfig, err)
 	}
 	copy(c.RootFS.DiffIDs, known)
+	if !keepsVolumes {
+		c.Config.Volumes = nil
+	}
 	return encode(c), nil
 }
 

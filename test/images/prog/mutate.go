@@ -28,6 +28,9 @@ const (
 	largeHole = 4 << 20
 	// keepDirectories is a variable. If it is set, no directory is renamed.
 	keepDirectories = "KEEP_DIRECTORIES"
+	// volumes is a variable that lists directories. They are treated as volumes of Docker Engine even if they are not
+	// mounted, as in a resumed sandbox with large holes.
+	volumes = "VOLUMES"
 )
 
 // names are few, so that deleted ones come back.
@@ -173,7 +176,25 @@ func (m *mutator) link() error {
 			return err
 		}
 	}
-	return os.Link(file, m.place())
+	return withinVolume(os.Link, file, m.place())
+}
+
+// withinVolume calls do, which links or renames a file, unless that would cross the border of a volume.
+func withinVolume(do func(from, to string) error, from, to string) error {
+	if volumeOf(from) != volumeOf(to) {
+		return syscall.EXDEV
+	}
+	return do(from, to)
+}
+
+// volumeOf returns the directory of the variable volumes that contains a path, or "".
+func volumeOf(path string) string {
+	for dir := range strings.FieldsSeq(os.Getenv(volumes)) {
+		if strings.HasPrefix(path, dir+"/") {
+			return dir
+		}
+	}
+	return ""
 }
 
 func (m *mutator) rename(path string) error {
@@ -181,7 +202,7 @@ func (m *mutator) rename(path string) error {
 	if err == nil && info.IsDir() && os.Getenv(keepDirectories) != "" {
 		return errors.ErrUnsupported
 	}
-	return os.Rename(path, m.place())
+	return withinVolume(os.Rename, path, m.place())
 }
 
 func (m *mutator) setTime(path string) error {

@@ -71,7 +71,7 @@ func describe(path string, first map[[2]uint64]string) (string, error) {
 func isInVolume(path string) bool {
 	var top, parent syscall.Stat_t
 	err := errors.Join(syscall.Stat("/", &top), syscall.Stat(filepath.Dir(path), &parent))
-	return err == nil && parent.Dev != top.Dev
+	return err == nil && parent.Dev != top.Dev || volumeOf(path) != ""
 }
 
 // inodes DIR... prints what tree leaves out about the files below the directories: the number of names of each file,
