@@ -37,27 +37,39 @@ type Image struct {
 const busyWithin = 2 * time.Second
 
 // mount mounts and opens the root file system of the container whose directory is dir. It must be called in
-// overlaymount.Isolated, which gives the thread its own mount namespace. The options are explained in Linux's
-// Documentation/filesystems/overlayfs.rst.
+// overlaymount.Isolated, which gives the thread its own mount namespace.
 func mount(l overlaymount.Layers, dir string) (*os.File, error) {
-	options := []string{
-		"lowerdir=" + strings.Join(l.Lower, ":"),
-		"upperdir=" + filepath.Join(dir, upperDir),
-		"workdir=" + filepath.Join(dir, workDir),
-		// Without this option, each removal of a container would sync the whole underlying file system. With it, a
-		// crash of the machine can lose the container's writes. That is harmless, because no container survives it.
-		"volatile",
-		// This option keeps the image's hard links intact. After a resume, all of a sandbox's files are in its image.
-		"index=on",
-	}
+	// An index keeps the image's hard links intact. After a resume, all of a sandbox's files are in its image.
+	//
 	// With an index, Linux refuses a directory that is the upper directory of another overlay. Docker Engine writes
-	// layers through such overlays, and one of them can linger for a moment in another thread's mount namespace.
-	for began := time.Now(); ; time.Sleep(busyWithin / 100) {
-		root, err := l.Mount(filepath.Join(dir, rootDir), options...)
-		if !errors.Is(err, unix.EBUSY) || time.Since(began) > busyWithin {
+	// layers through such overlays, and one of them can linger in another mount namespace, usually for a moment.
+	for began := time.Now(); time.Since(began) < busyWithin; time.Sleep(busyWithin / 100) {
+		root, err := mountOnce(l, dir, "index=on")
+		if !errors.Is(err, unix.EBUSY) {
 			return root, err
 		}
 	}
+	if _, err := os.Lstat(filepath.Join(dir, workDir, "index")); err == nil {
+		return mountOnce(l, dir, "index=on") // An earlier mount may have put changed files into the index.
+	}
+	return mountOnce(l, dir, "index=off")
+}
+
+// mountOnce makes one attempt for mount. The options are explained in Linux's Documentation/filesystems/overlayfs.rst.
+func mountOnce(l overlaymount.Layers, dir, index string) (*os.File, error) {
+	// Linux refuses the directories of an earlier volatile mount, even a failed one, until this marker is removed.
+	if err := os.RemoveAll(filepath.Join(dir, workDir, "work/incompat/volatile")); err != nil {
+		return nil, err
+	}
+	return l.Mount(filepath.Join(dir, rootDir),
+		"lowerdir="+strings.Join(l.Lower, ":"),
+		"upperdir="+filepath.Join(dir, upperDir),
+		"workdir="+filepath.Join(dir, workDir),
+		// Without this option, each removal of a container would sync the whole underlying file system. With it, a
+		// crash of the machine can lose the container's writes. That is harmless, because no container survives it.
+		"volatile",
+		index,
+	)
 }
 
 // reopenRoot opens the root file system of a container that an earlier process of the agent has started. It must be
@@ -72,10 +84,6 @@ func (c *Container) reopenRoot() (root *os.File, err error) {
 	// The first mount has ended with the container's processes.
 	l, err := c.Layers()
 	if err != nil {
-		return nil, err
-	}
-	// Linux refuses to reuse the directories of a volatile overlay until this marker is removed.
-	if err := os.RemoveAll(filepath.Join(c.WorkDir(), "work/incompat/volatile")); err != nil {
 		return nil, err
 	}
 	err = overlaymount.Isolated(func() (err error) {
