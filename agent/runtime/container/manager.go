@@ -90,7 +90,7 @@ func (m *Manager) Create(ctx context.Context, o runtime.StartRequest) (runtime.C
 	return c, nil
 }
 
-// build makes a container and its directory. Plan.Resumed explains the last parameter.
+// build makes a container and its directory. resumed is true if the image holds the saved files of a sandbox.
 func (m *Manager) build(ctx context.Context, t task.AttemptID, s task.Shape, resumed bool) (*container, error) {
 	plan, err := m.cfg.Dirs.Plan(t, s)
 	if err != nil {

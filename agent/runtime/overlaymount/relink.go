@@ -69,15 +69,28 @@ func relinkLayer(ctx context.Context, root, layer string, budget LinkBudget) (Li
 	if err == errOverBudget {
 		return budget, nil
 	}
+	if err != nil {
+		return budget, err
+	}
 	for _, group := range names {
-		if err == nil {
-			err = copyUpExactly(overlay, layer, group[0])
-		}
-		for i := 1; i < len(group) && err == nil; i++ {
-			err = linkAgain(overlay, group[0], group[i])
+		if err := relinkFile(overlay, layer, group); err != nil {
+			return budget, err
 		}
 	}
-	return left, err
+	return left, nil
+}
+
+// relinkFile makes all names of one file of a layer lead to the same copy in the overlay's upper directory.
+func relinkFile(overlay *os.File, layer string, names []string) error {
+	if err := copyUpExactly(overlay, layer, names[0]); err != nil {
+		return err
+	}
+	for _, name := range names[1:] {
+		if err := linkAgain(overlay, names[0], name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // shows reports whether the overlay has the layer's file at the link's path. A higher layer or a volume may hide it.

@@ -111,7 +111,8 @@ func (c *Container) prepare(forCrun bool) error {
 	if err != nil {
 		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
 	}
-	if c.image.Resumed { // It has its volumes already, unless it has deleted or replaced them.
+	if c.image.Resumed {
+		// The saved files include the volumes' directories, unless the sandbox has deleted or replaced them.
 		return setAside(c.path(rootDir))
 	}
 	return c.image.makeVolumes(c.path(rootDir))
