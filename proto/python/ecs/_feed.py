@@ -39,16 +39,16 @@ def feeding(command: Command, data: bytes | None) -> Iterator[None]:
     scope = _interrupt.Scope()
     failures: list[Error] = []
 
-    def feed() -> None:
+    def feed(content: bytes) -> None:
         with _interrupt.within(scope), contextlib.suppress(_interrupt.Interrupted):
             try:
-                _send(command, data)
+                _send(command, content)
             except Error as error:
                 advise(error, "the command did not get all of its input, so it was killed")
                 failures.append(error)
                 command._abandon()
 
-    thread = threading.Thread(target=feed, name="ecs-input", daemon=True)
+    thread = threading.Thread(target=feed, args=(data,), name="ecs-input", daemon=True)
     thread.start()
     try:
         yield
