@@ -39,17 +39,27 @@ type Config struct {
 	Known func(registry string) bool
 }
 
+// cache is the part of lru.Cache that a Client uses. If the fields had the library's type, Go would compile its
+// methods again for each field, in every package that can reach a Client.
+type cache[K comparable, V any] interface {
+	Add(key K, value V) (evicted bool)
+	Contains(key K) bool
+	Get(key K) (value V, ok bool)
+	PeekOrAdd(key K, value V) (previous V, ok, evicted bool)
+	Purge()
+}
+
 // Client keeps the connections and tokens that requests can reuse. It is safe for concurrent use.
 type Client struct {
 	cfg Config
 	// private holds the hosts whose connections have gone to a loopback or private address.
-	private *lru.Cache[string, struct{}]
+	private cache[string, struct{}]
 	// registries holds the hosts that have responded like a registry.
-	registries *lru.Cache[string, struct{}]
-	transports *lru.Cache[transportKey, *http.Transport]
-	accounts   *lru.Cache[accountKey, *account]
+	registries cache[string, struct{}]
+	transports cache[transportKey, *http.Transport]
+	accounts   cache[accountKey, *account]
 	// manifests caches manifests, because a registry would count a second request for one as another pull.
-	manifests *lru.Cache[manifestKey, []byte]
+	manifests cache[manifestKey, []byte]
 }
 
 // NewClient returns a Client. It does no I/O.
