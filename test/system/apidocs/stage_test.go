@@ -95,11 +95,10 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 		return append(env, "TASK_ID="+id)
 	case "POST /v2/cluster/backups":
-		public, _, err := backupfile.NewKey()
-		if err != nil {
-			t.Fatal(err)
-		}
-		ask[struct{}](t, s, "PATCH /v2/cluster/settings", map[string]string{"backup_key": public})
+		s.enableBackups(t)
+	case "GET /v2/cluster/backups":
+		s.enableBackups(t)
+		ask[api.Backup](t, s, "POST /v2/cluster/backups", nil)
 	case "DELETE /v2/tasks/{id}":
 		return append(env, "TASK_ID="+s.Run(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}}).ID)
 	case "PUT /v2/tasks/{id}/files":
@@ -128,6 +127,15 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		})
 	}
 	return env
+}
+
+func (s *stage) enableBackups(t *testing.T) {
+	t.Helper()
+	public, _, err := backupfile.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ask[struct{}](t, s, "PATCH /v2/cluster/settings", map[string]string{"backup_key": public})
 }
 
 // insideTask matches the calls that need a sandbox.
