@@ -34,11 +34,11 @@ const (
 )
 
 var (
-	// Classes of Unicode take long to compile, and ecsctl starts for each command.
+	// These are compiled at their first use, because ecsctl starts for each command.
 	labelText = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\pL\pN]([\pL\pN._/:+-]*[\pL\pN])?$`) })
 	// The forms of Kubernetes' label selectors, which include those of Swarm's constraints.
-	compared = regexp.MustCompile(`^([^\s=!]+)\s*(==?|!=)\s*(.*)$`)
-	listed   = regexp.MustCompile(`(?i)^(\S+)\s+(in|not\s*in)\s*\((.*)\)$`)
+	compared = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([^\s=!]+)\s*(==?|!=)\s*(.*)$`) })
+	listed   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^(\S+)\s+(in|not\s*in)\s*\((.*)\)$`) })
 
 	errConstraintForm = errors.New("must be NAME==VALUE, NAME!=VALUE, NAME in (A,B), NAME notin (A,B), NAME or !NAME")
 )
@@ -47,9 +47,9 @@ var (
 func ParseConstraint(text string) (Constraint, error) {
 	var c Constraint
 	text = strings.TrimSpace(text)
-	if m := compared.FindStringSubmatch(text); m != nil {
+	if m := compared().FindStringSubmatch(text); m != nil {
 		c = Constraint{Label: m[1], Not: m[2] == "!=", Values: m[3:]}
-	} else if m := listed.FindStringSubmatch(text); m != nil {
+	} else if m := listed().FindStringSubmatch(text); m != nil {
 		c = Constraint{Label: m[1], Not: !strings.EqualFold(m[2], "in"), Values: strings.Split(m[3], ",")}
 	} else {
 		c.Label, c.Not = strings.CutPrefix(text, "!")

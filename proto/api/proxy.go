@@ -2,18 +2,19 @@ package api
 
 import (
 	"net/http"
-	"regexp"
+
+	"ecs/internal/lazy"
 )
 
 // serverName matches the product at the beginning of a Server header, as far as it is safe to print.
-var serverName = regexp.MustCompile(`^[\w./-]{1,40}`)
+var serverName = lazy.Regexp(`^[\w./-]{1,40}`)
 
 // explainBare explains an error that has no problem document, which usually comes from a proxy. It returns "" if it knows no cause.
 func explainBare(resp *http.Response) string {
 	if resp.Header.Get(HeaderCID) != "" {
 		return "" // the answer of a control node, for example to HEAD
 	}
-	name, remedy := serverName.FindString(resp.Header.Get("Server")), proxyRemedy(resp.StatusCode)
+	name, remedy := serverName().FindString(resp.Header.Get("Server")), proxyRemedy(resp.StatusCode)
 	switch {
 	case name == "" && resp.StatusCode == http.StatusBadRequest && resp.Proto == "HTTP/1.0": // how Go's server with TLS answers plain HTTP
 		return "the server expects TLS; begin the endpoint with https://"

@@ -9,13 +9,13 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/allowlist"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
+	"ecs/internal/lazy"
 	"ecs/internal/task"
 )
 
@@ -66,11 +66,11 @@ func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
 
 // fullID matches a complete image id. Only complete ids are allowed, because the engine would also accept any unique
 // prefix. Even a single digit could then select another task's image.
-var fullID = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+var fullID = lazy.Regexp(`^sha256:[0-9a-f]{64}$`)
 
 // Create makes a container for an attempt, without starting it. It implements runtime.Runtime.Create.
 func (m *Manager) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
-	if !fullID.MatchString(o.Image.ID) {
+	if !fullID().MatchString(o.Image.ID) {
 		return nil, fmt.Errorf("create container: image %q is not a full id", o.Image.ID)
 	}
 	if f := checkArguments(o); f != nil {

@@ -52,7 +52,7 @@ type warmContainer struct {
 
 // StartWarm does what runtime.Runtime.StartWarm describes.
 func (m *Manager) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmContainer, error) {
-	if !fullID.MatchString(p.Shape.Image) {
+	if !fullID().MatchString(p.Shape.Image) {
 		return nil, fmt.Errorf("start a warm container: image %q is not a full id", p.Shape.Image)
 	}
 	b := &warmState{attemptID: task.AttemptID{Task: task.ID(warmPrefix + strings.ToLower(rand.Text()))},

@@ -11,6 +11,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/lazy"
 	"ecs/internal/task"
 )
 
@@ -54,12 +55,12 @@ func imageVanished() *runtime.Failure {
 
 // networkMissing matches the engine's message for a container whose network does not
 // exist.
-var networkMissing = regexp.MustCompile(`network \S+ not found`)
+var networkMissing = lazy.Regexp(`network \S+ not found`)
 
 // networkGone reports whether a call was refused because the container's network does not
 // exist.
 func networkGone(err error) bool {
-	return err != nil && errdefs.IsNotFound(err) && networkMissing.MatchString(err.Error())
+	return err != nil && errdefs.IsNotFound(err) && networkMissing().MatchString(err.Error())
 }
 
 // createError classifies a refused create.
@@ -82,7 +83,7 @@ func startError(err error, ulimits bool) error {
 	if callersFault(text) {
 		return container.StartFailure(text)
 	}
-	if m := rlimitRefused.FindStringSubmatch(text); ulimits && m != nil {
+	if m := rlimitRefused().FindStringSubmatch(text); ulimits && m != nil {
 		number, _ := strconv.Atoi(m[1]) // it has digits only
 		return container.LimitTooHigh(initwire.RlimitName(number))
 	}
@@ -90,7 +91,7 @@ func startError(err error, ulimits bool) error {
 }
 
 // rlimitRefused matches the OCI runtime's message for a limit that the kernel refused.
-var rlimitRefused = regexp.MustCompile(`setting rlimit type (\d+): operation not permitted`)
+var rlimitRefused = lazy.Regexp(`setting rlimit type (\d+): operation not permitted`)
 
 // callerFaultTexts match errors that occur because the image has something else where the
 // engine has to mount something.

@@ -3,8 +3,9 @@ package docker
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"ecs/internal/lazy"
 )
 
 // resolvedSettings are the files in which systemd-resolved has its settings: its own, those that were
@@ -16,9 +17,9 @@ var resolvedSettings = []string{
 
 // These match settings as those files spell them.
 var (
-	routingDomain = regexp.MustCompile(`(?im)^[ \t]*(domains[ \t]*=.*~[^.\s]|route_domains=.*[^.\s])`) // other than the root
-	dnsOverTLS    = regexp.MustCompile(`(?im)^[ \t]*dns_?over_?tls[ \t]*=[ \t]*(yes|true|on|1|opportunistic)`)
-	serverList    = regexp.MustCompile(`(?im)^[ \t]*(?:dns|servers)[ \t]*=(.*)`)
+	routingDomain = lazy.Regexp(`(?im)^[ \t]*(domains[ \t]*=.*~[^.\s]|route_domains=.*[^.\s])`) // other than the root
+	dnsOverTLS    = lazy.Regexp(`(?im)^[ \t]*dns_?over_?tls[ \t]*=[ \t]*(yes|true|on|1|opportunistic)`)
+	serverList    = lazy.Regexp(`(?im)^[ \t]*(?:dns|servers)[ \t]*=(.*)`)
 )
 
 // resolvedDoesMore reports whether systemd-resolved sends some names to servers of their own, or encrypts
@@ -33,7 +34,7 @@ func resolvedDoesMore(root string) bool {
 			settings += string(text) + "\n"
 		}
 	}
-	return dnsOverTLS.MatchString(settings) || routingDomain.MatchString(settings) && !hasOneServer(root, settings)
+	return dnsOverTLS().MatchString(settings) || routingDomain().MatchString(settings) && !hasOneServer(root, settings)
 }
 
 // hasOneServer reports whether all queries go to the same server whatever their domain, as in Google's
@@ -44,7 +45,7 @@ func hasOneServer(root, settings string) bool {
 	for _, server := range general {
 		all[server.String()] = true
 	}
-	for _, list := range serverList.FindAllStringSubmatch(settings, -1) {
+	for _, list := range serverList().FindAllStringSubmatch(settings, -1) {
 		for _, server := range strings.Fields(list[1]) {
 			all[server] = true // with a port or an interface it counts as another one
 		}
