@@ -80,6 +80,8 @@ func TestHolesStayHolesAndCostNothing(t *testing.T) {
 	}
 	names := []string{"all-hole", "at-end", "at-start", "linked", "zeros", "many"}
 	want := b.extentsIn(b.root, names...)
+	// When ext4 writes the file to the disk, it adds blocks for the list of extents. That is no change of the file.
+	b.onFreeze = func() { b.check(sh(b.dir, "sync upper/many")) }
 
 	if size := b.save(); size > 13<<20 || len(b.spool) > 13<<20 {
 		t.Errorf("the layer has %d bytes and the spool %d, for 12 MiB of data", size, len(b.spool))

@@ -23,14 +23,14 @@ type copier struct {
 	spool   runtime.Spool
 	full    bool  // full is true if the spool accepts no more data, or if there is no spool.
 	size    int64 // size is the number of bytes in the spool.
-	spooled map[item]extent
+	spooled map[version]extent
 	buffer  []byte
 }
 
 type extent struct{ start, end int64 }
 
 func newCopier(spool runtime.Spool) *copier {
-	return &copier{spool: spool, full: spool == nil, spooled: map[item]extent{}, buffer: make([]byte, copyAtOnce)}
+	return &copier{spool: spool, full: spool == nil, spooled: map[version]extent{}, buffer: make([]byte, copyAtOnce)}
 }
 
 // Write appends p to the temporary file c.spool.
@@ -44,7 +44,7 @@ func (c *copier) Write(p []byte) (int, error) {
 }
 
 func (c *copier) has(i item) bool {
-	at, ok := c.spooled[i]
+	at, ok := c.spooled[i.version()]
 	return ok && at.end <= c.size
 }
 
@@ -78,7 +78,7 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 		start := c.size + int64(out.Buffered())
 		err := r.write(ctx, out, i)
 		if err == nil {
-			c.spooled[i] = extent{start, c.size + int64(out.Buffered())}
+			c.spooled[i.version()] = extent{start, c.size + int64(out.Buffered())}
 			continue
 		}
 		canSkip := !frozen || c.full
@@ -96,7 +96,7 @@ func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, item
 	defer r.close()
 	for _, i := range items {
 		if c.has(i) {
-			err = c.replay(to, c.spooled[i])
+			err = c.replay(to, c.spooled[i.version()])
 		} else {
 			err = r.write(ctx, to, i)
 		}

@@ -121,14 +121,23 @@ func (d delta) addLinksAndParents(now listing) {
 	}
 }
 
-// item is an entry of the layer that is being written. Equal items produce the same bytes in the layer's tar archive,
-// so bytes that were already copied to a temporary file can be reused for an equal item. The exception is an item whose
-// record.Stamp is 0, because its file may have changed unnoticed.
+// item is an entry of the layer that is being written.
 type item struct {
 	path   string
 	linkTo string // linkTo is the target if the item is written as a hard link, and "" otherwise.
 	record
 }
+
+// version identifies what an item puts into the layer's tar archive, so bytes that were already copied to a temporary
+// file can be reused for an item of the same version. The exception is a stamp of 0, because the file may then have
+// changed unnoticed. The sizes are left out, because a file's number of blocks changes when it is written to the disk.
+type version struct {
+	path, linkTo string
+	stamp        uint64
+	kind         kind
+}
+
+func (i item) version() version { return version{i.path, i.linkTo, i.Stamp, i.Kind} }
 
 // items returns the entries of d in the order in which they are written to the layer's tar archive: each directory is
 // followed by its content.
