@@ -128,9 +128,12 @@ type item struct {
 	record
 }
 
-// version identifies what an item puts into the layer's tar archive, so bytes that were already copied to a temporary
-// file can be reused for an item of the same version. The exception is a stamp of 0, because the file may then have
-// changed unnoticed. The sizes are left out, because a file's number of blocks changes when it is written to the disk.
+// version is the key under which the copier remembers an item that it has copied to its temporary file. Items with the
+// same version produce the same bytes in the layer's tar archive, so the copy can be reused. That does not hold for a
+// stamp of 0, because the file may then have changed unnoticed.
+//
+// The key leaves out record.Size and record.holes. They are computed from the file's number of disk blocks, which can
+// grow when Linux writes an unchanged file to the disk. The stamp covers the file's length.
 type version struct {
 	path, linkTo string
 	stamp        uint64
