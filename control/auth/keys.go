@@ -61,6 +61,14 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 	} else if logVersion < state.LogVersionHosts && usesHosts(&key.Ceilings) {
 		return state.ErrLogVersionPending("the quota " + access.FieldHosts)
 	}
+	if k.cfg.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
+		if key.Role == access.Read {
+			return state.ErrLogVersionPending("a key with the role read")
+		}
+		if !key.ExpiresAt.IsZero() {
+			return state.ErrLogVersionPending("a key that expires")
+		}
+	}
 	if key.Hash, err = k.hashSecret(secret); err != nil {
 		return fmt.Errorf("hash a key's secret: %w", err)
 	}

@@ -31,12 +31,15 @@ func ParseKey(body []byte) (k access.Key, err error) {
 		}
 		var err error
 		if k.Role, err = access.ParseRole(o.Text("role")); err != nil {
-			o.Faults.Add(o.At("role"), "", "must be %s, %s, %s or %s", access.Run, access.Operate, access.Admin, access.Backup)
+			o.Faults.Add(o.At("role"), "", "must be %s, %s, %s, %s or %s",
+				access.Read, access.Run, access.Operate, access.Admin, access.Backup)
 		}
 		if k.Team = o.Text("team"); k.Team != "" {
 			if err := access.CheckTeam(k.Team); err != nil {
 				o.Faults.Add(o.At("team"), "", "%v", err)
 			}
+		} else if k.Role == access.Read {
+			o.Faults.Add(o.At("team"), "", "is required for the role read, which sees only the work of its team")
 		}
 	})
 	return k, err

@@ -37,7 +37,7 @@ func (sn *Snapshot) Keys() iter.Seq[*access.Key] { return sn.keysByID.Values(nil
 // KeyCount is the number of API keys, including revoked ones.
 func (sn *Snapshot) KeyCount() int { return sn.keysByID.Len() }
 
-// WatchKeys returns a channel that closes when a key is created or revoked.
+// WatchKeys returns a channel that closes when any key changes.
 func (sn *Snapshot) WatchKeys() <-chan struct{} { return sn.keysByID.WatchPrefix(nil) }
 
 // Token finds a join token or a link to the dashboard by the SHA-256 of its secret, or returns nil.

@@ -76,6 +76,9 @@ func (cmd PutKey) apply(c *change) Outcome {
 	if (k.Team != "" || !k.Ceilings.None()) && c.logVersion < logVersionTeams {
 		return refuse(task.CodeBadRequest, "the cluster's log version does not support teams or quotas")
 	}
+	if (k.Role == access.Read || !k.ExpiresAt.IsZero()) && c.logVersion < LogVersionKeyLifetimes {
+		return refuse(task.CodeBadRequest, "the cluster's log version does not support the role read or keys that expire")
+	}
 	keys := c.access.keysByID
 	if known, ok := keys.Get([]byte(k.ID)); ok {
 		if known.Hash == k.Hash {
@@ -116,6 +119,7 @@ func (cmd RevokeKey) apply(c *change) Outcome {
 	out := cmd.revoke(c)
 	if cmd.Stop && out.Err == nil && c.logVersion >= LogVersionStopKey {
 		c.stopWorkOf(cmd.ID)
+		c.noteStopped(cmd.ID)
 	}
 	return out
 }
@@ -133,7 +137,7 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 	var oldest *access.Key
 	for _, k := range valuesOf(keys) {
 		switch {
-		case k.Counts() && k.Role == access.Admin:
+		case k.ValidAt(c.now) && k.Role == access.Admin:
 			admins++
 		case !k.Counts():
 			revoked++
@@ -142,7 +146,7 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 			}
 		}
 	}
-	if old.Role == access.Admin && admins == 1 {
+	if old.Role == access.Admin && old.ValidAt(c.now) && admins == 1 {
 		return refuse(task.CodeLastAdmin, "this is the only admin key; create another one first")
 	}
 	if revoked >= maxRevokedKeys {
@@ -150,8 +154,18 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 	}
 	k := *old
 	k.Hash, k.RevokedAt, k.RevokedBy = "", c.now, cmd.By
+	k.FormerHash, k.FormerUntil = "", time.Time{}
 	c.access.putKey(&k)
 	return Outcome{}
+}
+
+// noteStopped records that the work of a revoked key was stopped, so that the restore of an older state can stop it too.
+func (c *change) noteStopped(id string) {
+	if old, ok := c.access.keysByID.Get([]byte(id)); ok && c.logVersion >= LogVersionKeyLifetimes {
+		k := *old
+		k.Stopped = true
+		c.access.putKey(&k)
+	}
 }
 
 func (cmd PutToken) apply(c *change) Outcome {
@@ -160,6 +174,9 @@ func (cmd PutToken) apply(c *change) Outcome {
 		t.Uses = 0
 	} else if cmd.TTL > 0 {
 		t.ExpiresAt = c.now.Add(cmd.TTL)
+	}
+	if c.logVersion < LogVersionKeyLifetimes {
+		t.Proof = [32]byte{}
 	}
 	t.Spends = nil
 	tokens := c.access.tokens
@@ -264,7 +281,7 @@ func (cmd RevokeCertificate) apply(c *change) Outcome {
 	return Outcome{}
 }
 
-// accessToWire converts the commands of this file.
+// accessToWire converts the commands about keys, tokens and certificates.
 func accessToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case PutKey:
@@ -273,6 +290,13 @@ func accessToWire(c Command, m *ecsv1.Command) {
 		m.Kind = &ecsv1.Command_UpdateKey{UpdateKey: fromUpdateKey(c)}
 	case RevokeKey:
 		m.Kind = &ecsv1.Command_RevokeKey{RevokeKey: &ecsv1.RevokeKey{Id: c.ID, By: c.By, Stop: c.Stop}}
+	case RotateKey:
+		m.Kind = &ecsv1.Command_RotateKey{RotateKey: &ecsv1.RotateKey{Id: c.ID, Hash: c.Hash, Overlap: int64(c.Overlap),
+			By: c.By, Proof: c.Proof[:]}}
+	case ExpireKeys:
+		m.Kind = &ecsv1.Command_ExpireKeys{ExpireKeys: &ecsv1.ExpireKeys{}}
+	case NoteKeyUse:
+		m.Kind = &ecsv1.Command_NoteKeyUse{NoteKeyUse: &ecsv1.NoteKeyUse{Ids: c.IDs}}
 	case PutToken:
 		m.Kind = &ecsv1.Command_PutToken{PutToken: &ecsv1.PutToken{Token: wire.FromJoinToken(&c.Token), Ttl: int64(c.TTL)}}
 	case SpendToken:
@@ -295,6 +319,14 @@ func accessFromWire(m *ecsv1.Command) Command {
 		return toUpdateKey(k.UpdateKey)
 	case *ecsv1.Command_RevokeKey:
 		return RevokeKey{ID: k.RevokeKey.GetId(), By: k.RevokeKey.GetBy(), Stop: k.RevokeKey.GetStop()}
+	case *ecsv1.Command_RotateKey:
+		r := k.RotateKey
+		return RotateKey{ID: r.GetId(), Hash: r.GetHash(), Overlap: time.Duration(r.GetOverlap()), By: r.GetBy(),
+			Proof: wire.ToSum(r.GetProof())}
+	case *ecsv1.Command_ExpireKeys:
+		return ExpireKeys{}
+	case *ecsv1.Command_NoteKeyUse:
+		return NoteKeyUse{IDs: k.NoteKeyUse.GetIds()}
 	case *ecsv1.Command_PutToken:
 		c := PutToken{TTL: time.Duration(k.PutToken.GetTtl())}
 		if t := wire.ToJoinToken(k.PutToken.GetToken()); t != nil {

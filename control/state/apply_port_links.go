@@ -1,10 +1,6 @@
 package state
 
-import (
-	"time"
-
-	"ecs/internal/task"
-)
+import "ecs/internal/task"
 
 // RevokePortLinks ends all tokens that have been issued for the ports of a task. It leaves a finished task as it is.
 type RevokePortLinks struct {
@@ -21,10 +17,7 @@ func (cmd RevokePortLinks) apply(c *change) Outcome {
 	}
 	// A plain count would go back when a backup is restored, and the next revocation would then miss the newer tokens.
 	next := *t
-	next.LinksRevokedAt = c.now
-	if !c.now.After(t.LinksRevokedAt) { // an earlier leader's clock was ahead
-		next.LinksRevokedAt = t.LinksRevokedAt.Add(time.Nanosecond)
-	}
+	next.LinksRevokedAt = c.nowAfter(t.LinksRevokedAt)
 	c.put(t, &next)
 	return Outcome{Task: &next}
 }

@@ -41,6 +41,47 @@ func (cmd ChangeSchedule) apply(c *change) Outcome {
 	return Outcome{}
 }
 
+// AdoptSchedule makes a schedule run with another key of its owner, and replaces its webhook.
+type AdoptSchedule struct {
+	Owner, Name string
+	Input       task.ID // of the schedule that the proposer has checked against the quotas
+	Key         string
+	Webhook     []byte // encrypted; empty: none
+}
+
+func (cmd AdoptSchedule) apply(c *change) Outcome {
+	s := c.schedules.current().Find(cmd.Owner, cmd.Name)
+	switch {
+	case c.logVersion < LogVersionKeyLifetimes:
+		return Outcome{Err: ErrLogVersionPending("adopting a schedule")}
+	case s == nil:
+		return Outcome{Err: ErrNoSchedule}
+	case s.Input.ID() != cmd.Input:
+		return refuse(task.CodeStale, "the schedule has just been replaced; look at it, and try again")
+	}
+	if k, ok := c.access.keysByID.Get([]byte(cmd.Key)); ok && !k.Counts() {
+		return refuse(task.CodeForbidden, "the key has just been revoked")
+	}
+	next, template := *s, *s.Input.Template
+	template.SubmittedBy, template.Webhook = "", cmd.Webhook
+	if cmd.Key != cmd.Owner {
+		template.SubmittedBy = cmd.Key
+	}
+	next.Revision = c.nextSeq() // a run that was admitted for the earlier key must not start
+	c.replaceTemplate(next, &template)
+	return Outcome{}
+}
+
+// replaceTemplate stores a schedule with another template in its input.
+func (c *change) replaceTemplate(s Schedule, template *task.Task) {
+	input := *s.Input
+	input.Template = template
+	c.schedules.count(s.Input, -1)
+	c.schedules.count(&input, 1)
+	s.Input = &input
+	c.schedules.byName.Insert(&s)
+}
+
 // SettleRun starts a run of a schedule, or records why it did not start. The same change advances the schedule and
 // looks for an unfinished run, so no leader can repeat a due time, or let two runs overlap.
 //
@@ -172,10 +213,8 @@ func (c *change) silenceSchedulesOf(key string) {
 		if s.Input.Template.Submitter() != key {
 			continue
 		}
-		next, input, template := *s, *s.Input, *s.Input.Template
-		next.Input, input.Template, template.Webhook = &input, &template, nil
-		c.schedules.count(s.Input, -1)
-		c.schedules.count(&input, 1)
-		c.schedules.byName.Insert(&next)
+		template := *s.Input.Template
+		template.Webhook = nil
+		c.replaceTemplate(*s, &template)
 	}
 }

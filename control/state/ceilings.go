@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -30,6 +32,11 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 	}
 	if err := refuseUnlimitedHosts(&next.Ceilings); err != nil {
 		return Outcome{Err: err}
+	}
+	if slices.Contains(cmd.Fields, access.FieldExpiry) {
+		if err := c.changeExpiry(old, &next); err != nil {
+			return Outcome{Err: err}
+		}
 	}
 	c.access.putKey(&next)
 	if next.Team == "" {

@@ -123,6 +123,10 @@ const LogVersionFullStore = 10
 // LogVersionHoles is the first log version with Blob.Holes and Blob.NeedsHoles.
 const LogVersionHoles = 10
 
+// LogVersionKeyLifetimes is the first log version with RotateKey, ExpireKeys, NoteKeyUse and AdoptSchedule, with the
+// role read, and with access.Key.Stopped and access.Token.Proof.
+const LogVersionKeyLifetimes = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {
@@ -209,6 +213,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if expire := m.GetExpire(); expire != nil && inUse < LogVersionOutages {
 		expire.Outage = ""
+	}
+	if token := m.GetPutToken().GetToken(); token != nil && inUse < LogVersionKeyLifetimes {
+		token.Proof = nil
 	}
 }
 

@@ -13,6 +13,9 @@ func scheduleToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case ChangeSchedule:
 		m.Kind = &ecsv1.Command_ChangeSchedule{ChangeSchedule: &ecsv1.ChangeSchedule{Owner: c.Owner, Name: c.Name, Remove: c.Remove, Paused: c.Paused}}
+	case AdoptSchedule:
+		m.Kind = &ecsv1.Command_AdoptSchedule{AdoptSchedule: &ecsv1.AdoptSchedule{Owner: c.Owner, Name: c.Name,
+			Input: string(c.Input), Key: c.Key, Webhook: c.Webhook}}
 	case SettleRun:
 		m.Kind = &ecsv1.Command_SettleRun{SettleRun: &ecsv1.SettleRun{Owner: c.Owner, Name: c.Name, Revision: c.Revision, Run: fromRun(c.Run),
 			OvertakenBy: wire.FromTime(c.OvertakenBy), Template: wire.FromTask(c.Template), Quota: int64(c.Quota)}}
@@ -23,6 +26,10 @@ func scheduleToWire(c Command, m *ecsv1.Command) {
 func scheduleFromWire(m *ecsv1.Command) Command {
 	if c := m.GetChangeSchedule(); c != nil {
 		return ChangeSchedule{Owner: c.GetOwner(), Name: c.GetName(), Remove: c.GetRemove(), Paused: c.GetPaused()}
+	}
+	if c := m.GetAdoptSchedule(); c != nil {
+		return AdoptSchedule{Owner: c.GetOwner(), Name: c.GetName(), Input: task.ID(c.GetInput()), Key: c.GetKey(),
+			Webhook: c.GetWebhook()}
 	}
 	if c := m.GetSettleRun(); c != nil {
 		return SettleRun{Owner: c.GetOwner(), Name: c.GetName(), Revision: c.GetRevision(), Run: toRun(c.GetRun()),

@@ -17,6 +17,7 @@ type Role string
 
 // The roles.
 const (
+	Read    Role = "read"    // sees its team's tasks, output, batches and schedules
 	Run     Role = "run"     // runs its own tasks
 	Operate Role = "operate" // sees and cancels all tasks; sees and drains nodes
 	Admin   Role = "admin"   // manages keys, join tokens and the cluster
@@ -27,14 +28,14 @@ const (
 const Backup Role = "backup"
 
 // Roles returns the roles that include each other, the one with the fewest permissions first.
-func Roles() []Role { return []Role{Run, Operate, Admin} }
+func Roles() []Role { return []Role{Read, Run, Operate, Admin} }
 
 // ParseRole reads a role.
 func ParseRole(s string) (Role, error) {
 	if r := Role(s); r.rank() > 0 || r == Backup {
 		return r, nil
 	}
-	return "", fmt.Errorf("%q: want %s, %s, %s or %s", s, Run, Operate, Admin, Backup)
+	return "", fmt.Errorf("%q: want %s, %s, %s, %s or %s", s, Read, Run, Operate, Admin, Backup)
 }
 
 // May reports whether this role includes another. The empty role includes none.
@@ -79,8 +80,8 @@ type Principal struct {
 	Owner  string // of the caller's tasks; see Key.Owner
 	Role   Role
 	Limits Limits
-	// Proof identifies the stored hash that the secret was compared with. If the key's
-	// hash has changed since, the secret is no longer valid.
+	// Proof identifies the stored hash that the secret was compared with; see ProofOf. The
+	// secret is valid only while the key has that hash.
 	Proof [32]byte
 }
 
@@ -97,12 +98,20 @@ type Key struct {
 
 	CreatedAt time.Time
 	CreatedBy string    // a key; empty: the cluster itself, when it was created
-	RevokedAt time.Time // zero: the key is valid
+	RevokedAt time.Time // zero: the key is not revoked
 	RevokedBy string
+	Stopped   bool      // its work was stopped when it was revoked, or later
+	LastUsed  time.Time // the start of the last day (UTC) on which it was used; zero: no use is known
+
+	Expiry
+	Rotation
 }
 
-// Counts reports whether the key can still be used.
+// Counts reports whether the key is not revoked. It may have expired.
 func (k *Key) Counts() bool { return k.RevokedAt.IsZero() }
+
+// ValidAt reports whether the key is neither revoked nor expired.
+func (k *Key) ValidAt(now time.Time) bool { return k.Counts() && !k.ExpiredAt(now) }
 
 // Token is a join token, with which one node, or as many as Uses says, can get its first
 // certificate.
@@ -111,6 +120,9 @@ type Token struct {
 	Role      string   // of the node: control or agent
 	CreatedAt time.Time
 	CreatedBy string
+	// Proof is that of the secret with which CreatedBy has made the token, and the token ends with that secret. It is
+	// zero if the token is older than log version 10, and the key has not been rotated since.
+	Proof     [32]byte
 	ExpiresAt time.Time
 
 	SpentAt time.Time // zero: it can be used

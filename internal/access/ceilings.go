@@ -53,6 +53,7 @@ const (
 	FieldRegistries   = "registries"
 	FieldCapabilities = "capabilities"
 	FieldWeight       = "weight"
+	FieldExpiry       = "expires_in"
 )
 
 // None reports whether there is no ceiling and no weight.
@@ -107,6 +108,8 @@ func (k *Key) Set(field string, from *Key) bool {
 		k.Ceilings.Capabilities = from.Ceilings.Capabilities
 	case FieldWeight:
 		k.Ceilings.Weight = from.Ceilings.Weight
+	case FieldExpiry:
+		k.ExpiresAt = from.ExpiresAt
 	default:
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 
 // The roles of API keys. Each includes the permissions of the previous ones.
 const (
+	RoleRead    = "read"    // sees its team's tasks, output, batches and schedules
 	RoleRun     = "run"     // runs its own tasks
 	RoleOperate = "operate" // sees and cancels all tasks; sees and drains nodes
 	RoleAdmin   = "admin"   // manages keys, join tokens and the cluster
@@ -28,6 +29,8 @@ type KeyRequest struct {
 	// Team is the owner of the key's tasks, which all keys of the team see and cancel. Empty: the
 	// key has tasks of its own.
 	Team string `json:"team,omitempty"`
+	// ExpiresIn is how long the key is valid. Zero: for the cluster's max_key_life, or for ever if there is none.
+	ExpiresIn Duration `json:"expires_in,omitzero"`
 	// The key's own limits. Nil: the control nodes' defaults; 0: no limit.
 	Rate        *int `json:"rate,omitempty"`        // requests per second, at each control node
 	Concurrency *int `json:"concurrency,omitempty"` // concurrent requests, at each control node
@@ -63,7 +66,7 @@ type Key struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role"`
 	Team string `json:"team,omitempty"` // see KeyRequest
-	// Secret is only in the answer that created the key.
+	// Secret is only in the answer that created or rotated the key.
 	Secret      string    `json:"secret,omitempty"`
 	Rate        *int      `json:"rate,omitempty"`
 	Concurrency *int      `json:"concurrency,omitempty"`
@@ -73,8 +76,18 @@ type Key struct {
 	CreatedBy   string    `json:"created_by,omitempty"` // a key
 	RevokedAt   time.Time `json:"revoked_at,omitzero"`
 	RevokedBy   string    `json:"revoked_by,omitempty"`
+	ExpiresAt   time.Time `json:"expires_at,omitzero"` // zero: never
+	Expired     bool      `json:"expired,omitempty"`
+	// LastUsed is the last day (UTC) on which the key was used, such as 2027-01-31. Empty: no use is known.
+	LastUsed  string    `json:"last_used,omitempty"`
+	RotatedAt time.Time `json:"rotated_at,omitzero"`
+	RotatedBy string    `json:"rotated_by,omitempty"` // a key
+	// OverlapUntil is when the secret that the last rotation has replaced ends. Zero: it has ended.
+	OverlapUntil time.Time `json:"overlap_until,omitzero"`
 	// Stopped is only in the answer of RevokeKeyAndStop.
 	Stopped *StoppedWork `json:"stopped,omitempty"`
+	// Dependents is only in the answer of a revocation.
+	Dependents *KeyDependents `json:"dependents,omitempty"`
 }
 
 // StoppedWork counts what a key had not finished just before it was revoked.
@@ -82,6 +95,35 @@ type StoppedWork struct {
 	Tasks    int `json:"tasks"` // without the items of batches
 	Batches  int `json:"batches"`
 	Webhooks int `json:"webhooks"` // calls that their receivers had not accepted yet
+}
+
+// KeyDependents lists what depends on a key, and so needs attention when the key is revoked.
+type KeyDependents struct {
+	Work      StoppedWork `json:"work"`                // what the key has submitted, and has not ended
+	Schedules []string    `json:"schedules,omitempty"` // that run with the key
+	// Keys are those that the key has created or rotated, directly or through other keys, and that are not revoked.
+	// The key's holder may know their secrets.
+	Keys       []Key    `json:"keys,omitempty"`
+	Secrets    []string `json:"secrets,omitempty"`     // that its tasks could read, or that it has stored
+	Logins     []string `json:"logins,omitempty"`      // the registries for which it has stored credentials
+	JoinTokens int      `json:"join_tokens,omitempty"` // open ones, which end with the key
+	// Unreachable is nil if the key owns nothing, or if another valid key of its team can run tasks.
+	Unreachable *Unreachable `json:"unreachable,omitempty"`
+}
+
+// Unreachable lists what no other key can use. A new key of the same team could, but for a key without a team the
+// loss is permanent.
+type Unreachable struct {
+	Secrets   []string `json:"secrets,omitempty"`
+	Images    []string `json:"images,omitempty"`
+	Sandboxes []string `json:"sandboxes,omitempty"` // the ids of paused and running ones
+	Schedules []string `json:"schedules,omitempty"`
+}
+
+// KeyRotation requests a new secret for a key.
+type KeyRotation struct {
+	// Overlap is how long the replaced secret stays valid, up to 30 days. Zero: it ends at once.
+	Overlap Duration `json:"overlap,omitzero"`
 }
 
 // KeyList is every stored key, by id. Keys of htpasswd files are not included.
@@ -106,7 +148,29 @@ func (c *Client) Keys(ctx context.Context) ([]Key, error) {
 	return list.Keys, err
 }
 
-// UpdateKey changes the limits and ceilings of a key. Running tasks continue.
+// Key returns one key. A key without the role admin can get only itself, by its id or its name.
+func (c *Client) Key(ctx context.Context, id string) (*Key, error) {
+	return fetch[Key](ctx, c, call{method: http.MethodGet, path: "/v2/keys/" + url.PathEscape(id)})
+}
+
+// KeyDependents returns what depends on a key, and changes nothing.
+func (c *Client) KeyDependents(ctx context.Context, id string) (*KeyDependents, error) {
+	path := "/v2/keys/" + url.PathEscape(id) + "/dependents"
+	return fetch[KeyDependents](ctx, c, call{method: http.MethodGet, path: path})
+}
+
+// RotateKey gives a key a new secret, which is only in this answer. A key without the role admin can rotate only
+// itself. If the answer is lost, the error is an *Uncertain, and an admin may have to rotate the key again.
+func (c *Client) RotateKey(ctx context.Context, id string, r KeyRotation) (*Key, error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return nil, fmt.Errorf("encode the rotation of a key: %w", err)
+	}
+	path := "/v2/keys/" + url.PathEscape(id) + "/rotate"
+	return fetch[Key](ctx, c, call{method: http.MethodPost, path: path, body: body, once: true})
+}
+
+// UpdateKey changes the expiry, limits and ceilings of a key. Running tasks continue.
 func (c *Client) UpdateKey(ctx context.Context, id string, change KeyChange) (*Key, error) {
 	body, err := json.Marshal(change)
 	if err != nil {

@@ -19,6 +19,10 @@ func FromKey(k *access.Key) *ecsv1.APIKey {
 		Rate: int64(k.Limits.Rate), Concurrency: int64(k.Limits.Concurrency), Quota: int64(k.Limits.Quota),
 		CreatedAt: FromTime(k.CreatedAt), CreatedBy: k.CreatedBy,
 		RevokedAt: FromTime(k.RevokedAt), RevokedBy: k.RevokedBy, Ceilings: fromCeilings(&k.Ceilings),
+		Stopped: k.Stopped, LastUsed: FromTime(k.LastUsed),
+		ExpiresAt: FromTime(k.ExpiresAt), ExpirySetAt: FromTime(k.ExpirySetAt), Expired: k.Expired,
+		RotatedAt: FromTime(k.RotatedAt), RotatedBy: k.RotatedBy,
+		FormerHash: k.FormerHash, FormerUntil: FromTime(k.FormerUntil),
 	}
 }
 
@@ -32,6 +36,11 @@ func ToKey(m *ecsv1.APIKey) *access.Key {
 		Limits:    access.Limits{Rate: int(m.GetRate()), Concurrency: int(m.GetConcurrency()), Quota: int(m.GetQuota())},
 		CreatedAt: ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(),
 		RevokedAt: ToTime(m.GetRevokedAt()), RevokedBy: m.GetRevokedBy(), Ceilings: toCeilings(m.GetCeilings()),
+		Stopped: m.GetStopped(), LastUsed: ToTime(m.GetLastUsed()),
+		Expiry: access.Expiry{ExpiresAt: ToTime(m.GetExpiresAt()), ExpirySetAt: ToTime(m.GetExpirySetAt()),
+			Expired: m.GetExpired()},
+		Rotation: access.Rotation{RotatedAt: ToTime(m.GetRotatedAt()), RotatedBy: m.GetRotatedBy(),
+			FormerHash: m.GetFormerHash(), FormerUntil: ToTime(m.GetFormerUntil())},
 	}
 }
 
@@ -69,6 +78,7 @@ func FromJoinToken(t *access.Token) *ecsv1.JoinToken {
 	m := &ecsv1.JoinToken{
 		Hash: fromSum(t.Hash), Role: t.Role, CreatedAt: FromTime(t.CreatedAt), CreatedBy: t.CreatedBy,
 		ExpiresAt: FromTime(t.ExpiresAt), SpentAt: FromTime(t.SpentAt), Node: t.Node, Request: fromSum(t.Request), Uses: uint32(max(0, t.Uses)),
+		Proof: fromSum(t.Proof),
 	}
 	for _, u := range t.Spends {
 		m.Spends = append(m.Spends, &ecsv1.TokenUse{Node: u.Node, Request: fromSum(u.Request), At: FromTime(u.At)})
@@ -84,6 +94,7 @@ func ToJoinToken(m *ecsv1.JoinToken) *access.Token {
 	t := &access.Token{
 		Hash: ToSum(m.GetHash()), Role: m.GetRole(), CreatedAt: ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(),
 		ExpiresAt: ToTime(m.GetExpiresAt()), SpentAt: ToTime(m.GetSpentAt()), Node: m.GetNode(), Request: ToSum(m.GetRequest()), Uses: int(m.GetUses()),
+		Proof: ToSum(m.GetProof()),
 	}
 	for _, u := range m.GetSpends() {
 		t.Spends = append(t.Spends, access.TokenUse{Node: u.GetNode(), Request: ToSum(u.GetRequest()), At: ToTime(u.GetAt())})
