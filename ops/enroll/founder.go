@@ -83,14 +83,21 @@ var ErrOlderDaemon = usage.Errorf("the control node runs an older version than t
 
 // Control finds the control node. If there is none that other machines can reach, the error says what to do.
 func (f Founder) Control(ctx context.Context) (Daemon, error) {
-	d, err := Connect(ctx, f.Dir)
+	d, err := FindControl(ctx, f.Dir)
+	if err != nil {
+		return d, err
+	}
+	return d, f.checkReachable(d.About.API)
+}
+
+// FindControl finds the control node of a data directory. If there is none, the error says what to do.
+func FindControl(ctx context.Context, dir string) (Daemon, error) {
+	d, err := Connect(ctx, dir)
 	switch {
 	case err == nil && d.About.Role != api.NodeControl:
-		return d, usage.Errorf("the daemon with the data directory %s is an %s, and a cluster begins with a control node", f.Dir, d.About.Role)
+		return d, usage.Errorf("the daemon with the data directory %s is an %s, and this command needs a control node", dir, d.About.Role)
 	case err == nil && d.About.API == "":
 		return d, ErrOlderDaemon
-	case err == nil:
-		return d, f.checkReachable(d.About.API)
 	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
 		return d, usage.Errorf("run this command as root, with sudo")
 	case !NotRunning(err):
@@ -100,7 +107,7 @@ func (f Founder) Control(ctx context.Context) (Daemon, error) {
 		return d, usage.Errorf("ecs-control is not installed on this machine: install its package, then run this command again")
 	}
 	return d, usage.Errorf("no control node with the data directory %s is running on this machine: start it (systemctl start ecs-control), then run this command again. "+
-		"If it stops again, `journalctl -u ecs-control` has the reason", f.Dir)
+		"If it stops again, `journalctl -u ecs-control` has the reason", dir)
 }
 
 // checkReachable returns an error if other machines could not use the HTTP API to join.

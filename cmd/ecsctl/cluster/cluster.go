@@ -29,7 +29,8 @@ func Command(e *cli.Env) *cobra.Command {
 	}, func(info *api.Cluster) error { return showCluster(e.Stdout, info) })
 	return cli.Group("cluster", "Create a cluster, show its state, change its settings, and save, recover or upgrade it", c,
 		clusterSettings(e), clusterSet(e), clusterUnset(e),
-		clusterInit(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e), clusterSweep(e), rotateGossipKey(e), clusterUpgrade(e))
+		clusterInit(e), clusterAdminKey(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e),
+		clusterSweep(e), rotateGossipKey(e), clusterUpgrade(e))
 }
 
 func showCluster(w io.Writer, c *api.Cluster) error {
