@@ -4419,7 +4419,8 @@ components:
       properties:
         name: {type: string, description: 'The name of the schedule and of its runs'}
         owner: {type: string, description: 'The API key that the schedule belongs to, or `team:NAME` if it belongs to a team'}
-        submitted_by: {type: string, description: 'If the schedule belongs to a team, the API key that stored it'}
+        submitted_by: {type: string, description: 'If the schedule belongs to a team, the API key with which it runs. That is the key that stored or adopted it.'}
+        key_expires_at: {type: string, format: date-time, description: 'When the key with which the schedule runs expires, which stops the schedule. It is absent if the key never expires, or was revoked.'}
         cron: {type: string, description: 'When the schedule runs'}
         time_zone: {type: string, description: 'The time zone of `cron`, whose offsets the times in `next` and `runs` have'}
         overlap: {type: boolean, description: 'Runs may overlap'}

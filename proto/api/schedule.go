@@ -33,6 +33,8 @@ type Schedule struct {
 	Name        string `json:"name"`
 	Owner       string `json:"owner"`                  // the key it belongs to, or team:NAME
 	SubmittedBy string `json:"submitted_by,omitempty"` // the key, if the owner is a team
+	// KeyExpiresAt is when the key with which the schedule runs expires, which stops the schedule. Zero: never.
+	KeyExpiresAt time.Time `json:"key_expires_at,omitzero"`
 	Timing
 	Paused bool `json:"paused,omitempty"`
 	// StoppedBecause says why the schedule cannot start any run, for example because its key was revoked.

@@ -107,7 +107,11 @@ func show(w io.Writer, s *api.Schedule) error {
 	sheet.Line("Stored secrets", shellescape.QuoteCommand(s.Spec.Secrets))
 	sheet.Line("Runs may overlap", yes[s.Overlap])
 	sheet.Line("Webhook", yes[s.Webhook])
-	sheet.Line("Stored", cli.When(s.UpdatedAt, time.Now())+" by the key "+cmp.Or(s.SubmittedBy, s.Owner))
+	sheet.Line("Stored", cli.When(s.UpdatedAt, time.Now()))
+	sheet.Line("Runs with key", cmp.Or(s.SubmittedBy, s.Owner))
+	if !s.KeyExpiresAt.IsZero() {
+		sheet.Line("Key expires", s.KeyExpiresAt.Local().Format(inZone))
+	}
 	if err := sheet.Flush(); err != nil || len(s.Runs) == 0 {
 		return err
 	}

@@ -92,3 +92,14 @@ func FuzzScheduleHead(f *testing.F) {
 		}
 	})
 }
+
+func TestAScheduleSaysWhenItsKeyExpires(t *testing.T) {
+	w, key := apitest.KeyWorld(t)
+	ends := time.Now().Add(time.Hour)
+	ada := key(access.Key{ID: "ada", Team: "data", Expiry: access.Expiry{ExpiresAt: ends}})
+	w.Do(http.MethodPut, "/v2/schedules/a", nightly, ada...)
+	a := w.Do(http.MethodGet, "/v2/schedules", "", key(access.Key{ID: "bob", Team: "data"})...)
+	if got := apitest.DecodeAs[api.ScheduleList](t, a).Schedules[0].KeyExpiresAt; !got.Equal(ends) {
+		t.Errorf("got %s, want %s", got, ends)
+	}
+}

@@ -13,6 +13,9 @@ import (
 func (x *Service) Describe(sn *state.Snapshot, s *state.Schedule, next, runs int) api.Schedule {
 	v := codec.RenderSchedule(s.Input)
 	_, v.StoppedBecause = x.runsAs(sn, s)
+	if key := sn.Key(s.Input.Template.Submitter()); key != nil && key.Counts() {
+		v.KeyExpiresAt = key.ExpiresAt
+	}
 	times, err := timesOf(s)
 	if v.Paused = s.Paused; err != nil {
 		v.StoppedBecause = err.Error()
