@@ -59,6 +59,7 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"POST /v2/schedules/{name}/pause":  onSchedule(post, "/a/pause"),
 		"POST /v2/schedules/{name}/resume": onSchedule(post, "/a/resume"),
 		"POST /v2/schedules/{name}/start":  onSchedule(post, "/a/start"),
+		"POST /v2/schedules/{name}/adopt":  onSchedule(post, "/a/adopt"),
 
 		"POST /v2/batches":             call(post, "/v2/batches", apitest.BatchOf(2)),
 		"GET /v2/batches":              call(get, "/v2/batches", ""),

@@ -55,6 +55,17 @@ func (r *Items) Get(index int) (Item, error) {
 	return item, nil
 }
 
+// HasItemSecrets reports whether an item of a batch has secret variables of its own. An unreadable item may have some.
+func (s *Service) HasItemSecrets(b *state.Batch) bool {
+	items := s.Items(b)
+	for index := range b.Items {
+		if item, err := items.Get(index); err != nil || len(item.SecretEnv) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // pieceOf returns the number of the piece that has an item, or -1.
 func (r *Items) pieceOf(index int) int {
 	return sort.Search(len(r.pieces), func(i int) bool { return r.pieces[i].First > index }) - 1

@@ -7,6 +7,7 @@ import (
 
 	"ecs/control/codec/strictjson"
 	"ecs/control/state"
+	"ecs/control/webhook/target"
 	"ecs/internal/crontab"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -32,6 +33,12 @@ func ParseScheduleHead(line []byte, name string) (*BatchHead, error) {
 		// Nobody waits for a scheduled run, so its results have to outlast a weekend.
 		h.Spec.Retention = cmp.Or(h.Spec.Retention, task.MaxRetention)
 	})
+}
+
+// ParseAdoption returns the webhook of an api.ScheduleAdoption, or nil. The body may be empty.
+func ParseAdoption(body []byte) (webhook *target.Target, err error) {
+	err = parseOptional(body, func(o *strictjson.Fields) { webhook = parseWebhook(o) })
+	return webhook, err
 }
 
 // RenderSchedule returns the part of a schedule that its input has.

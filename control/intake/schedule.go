@@ -6,6 +6,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/state"
+	"ecs/control/webhook/target"
 	"ecs/internal/access"
 	"ecs/internal/task"
 )
@@ -27,4 +28,18 @@ func (a *Admission) AdmitRun(ctx context.Context, input *state.Batch, caller acc
 		t.CID = string(t.ID)
 	}
 	return &t, a.Policy().Limits.Quota(caller), nil
+}
+
+// AdmitAdoption checks that the caller could run a schedule's input with another webhook, which may be nil. It returns
+// that webhook sealed, and commits nothing. This node's state must be current.
+func (a *Admission) AdmitAdoption(
+	ctx context.Context, input *state.Batch, caller access.Principal, webhook *target.Target,
+) (sealed []byte, err error) {
+	adopted, template := *input, *input.Template
+	adopted.Template = &template
+	if template.Webhook, err = a.sealWebhook(webhook, caller.Owner); err != nil {
+		return nil, err
+	}
+	_, _, err = a.AdmitRun(ctx, &adopted, caller, "")
+	return template.Webhook, err
 }

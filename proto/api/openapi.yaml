@@ -1724,9 +1724,42 @@ paths:
         '202': {$ref: '#/components/responses/Batch'}
         '400': {$ref: '#/components/responses/BadTask'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The schedule''s key was revoked, a quota forbids the run, or the cluster is a restored copy (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The schedule''s key was revoked or has expired, a quota forbids the run, or the cluster is a restored copy (`forbidden`).'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`), or its image (`no_image`) or one of its secrets (`no_secret`) was removed.'}
         '409': {$ref: '#/components/responses/Problem', description: 'The run would overlap with an unfinished batch of the same name (`stale`), or the `Idempotency-Key` was used for another batch (`key_conflict`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/schedules/{name}/adopt:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    post:
+      tags: [schedules]
+      operationId: adoptSchedule
+      summary: Take over a schedule
+      description: |
+        Makes a schedule of the caller's team run with the caller's key, if the caller could start a run of it now. The
+        schedule keeps its input, its times and its last runs, and stays paused if it was. Its webhook is replaced by
+        that of the request, or dropped. The response's `warning` says if a webhook was dropped, and if the schedule
+        keeps secret variables or registry credentials.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ScheduleAdoption'}
+            examples:
+              plain:
+                summary: Without a webhook
+                value: {}
+      responses:
+        '200': {$ref: '#/components/responses/Schedule'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role or quotas forbid the schedule''s task or the webhook, or the cluster is a restored copy (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`), or its image (`no_image`) or one of its secrets (`no_secret`) was removed.'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Another request has just replaced the schedule (`stale`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -4412,6 +4445,12 @@ components:
         item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
         columns: {type: array, items: {type: string}, description: 'The header of the table that the items were made from, with a name for each cell of an item''s `row`. The columns are ignored when requests with the same `Idempotency-Key` are compared.'}
 
+    ScheduleAdoption:
+      type: object
+      additionalProperties: false
+      properties:
+        webhook: {$ref: '#/components/schemas/Webhook', description: 'The schedule''s webhook from now on. By default it has none.'}
+
     Schedule:
       type: object
       additionalProperties: false
@@ -4432,7 +4471,7 @@ components:
         webhook: {type: boolean, description: 'The schedule has a webhook'}
         updated_at: {type: string, format: date-time, description: 'When the schedule was created or last replaced'}
         upload: {type: string, description: 'While the new schedule waits for its files, the id with which you send them to the routes of batches'}
-        warning: {type: string, description: 'A warning about the input. Only the response to `PUT` has this field.'}
+        warning: {type: string, description: 'A warning about the input or the adoption. Only the responses that store or adopt the schedule have this field.'}
         spec: {$ref: '#/components/schemas/Spec'}
 
     ScheduleRun:

@@ -50,7 +50,7 @@ type Schedule struct {
 	// Upload is set in the response to a request that announces files. Pass it to Client.SendBatchFiles and
 	// Client.SendItemFiles as the batch's ID. The schedule is created or replaced when the last file has arrived.
 	Upload string `json:"upload,omitempty"`
-	// Warning is as in Batch.
+	// Warning is as in Batch. Client.AdoptSchedule can return one too.
 	Warning string `json:"warning,omitempty"`
 	Spec    Spec   `json:"spec"`
 }
@@ -165,6 +165,21 @@ func (c *Client) StartSchedule(ctx context.Context, name, key string) (*Batch, e
 	q := ScheduleRef{Name: name}.call(http.MethodPost, "/start")
 	q.header = http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
 	return fetchOrNil[Batch](ctx, c, q)
+}
+
+// ScheduleAdoption is the body of POST /v2/schedules/{name}/adopt.
+type ScheduleAdoption struct {
+	Webhook *Webhook `json:"webhook,omitempty"` // nil: the schedule has none from now on
+}
+
+// AdoptSchedule makes a schedule of the caller's team run with the caller's key. The schedule keeps everything but its
+// webhook. The answer's Warning says if one was dropped, and which credentials the schedule still has.
+func (c *Client) AdoptSchedule(ctx context.Context, name string, r ScheduleAdoption) (_ *Schedule, err error) {
+	q := ScheduleRef{Name: name}.call(http.MethodPost, "/adopt")
+	if q.body, err = json.Marshal(r); err != nil {
+		return nil, fmt.Errorf("encode the adoption of a schedule: %w", err)
+	}
+	return fetchOrNil[Schedule](ctx, c, q)
 }
 
 // DeleteSchedule removes a schedule and its input. Its runs continue, and keep their results.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"ecs/cmd/ecsctl/internal/cli/clitest"
+	"ecs/cmd/ecsctl/schedules"
 	"ecs/cmd/ecsctl/tasks"
-	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -21,10 +21,11 @@ import (
 type team struct {
 	*apitest.World
 	mended, runs atomic.Int64
+	env          []string // further variables of ecsctl
 }
 
 func newTeam(t *testing.T) *team {
-	w := &team{World: apitest.BatchWorld(t, func(c *apitest.Config) { c.Auth = auth.NewKeyring(nil, access.Run, c.Reader.(auth.Record)) })}
+	w := &team{World: apitest.BatchWorld(t, apitest.WithKeyring(access.Run), apitest.ReallySealed)}
 	for _, key := range []string{"ada", "bob"} {
 		if err := w.PutKey(t.Context(), access.Key{ID: key, Role: access.Run, Team: "data"}, "s"); err != nil {
 			t.Fatal(err)
@@ -46,7 +47,8 @@ func newTeam(t *testing.T) *team {
 // ecsctl runs a command as ada, unless it has --api-key, and checks its status.
 func (w *team) ecsctl(status int, stdin, command string) (stdout, stderr string) {
 	w.T.Helper()
-	i := clitest.Commands(Command, tasks.Command)(nil, "ECS_ENDPOINT="+w.URL, "ECS_KEY=ada")
+	env := append([]string{"ECS_ENDPOINT=" + w.URL, "ECS_KEY=ada"}, w.env...)
+	i := clitest.Commands(Command, tasks.Command, schedules.Command)(nil, env...)
 	i.Stdin = strings.NewReader(stdin)
 	if got := i.Run(strings.Fields(command)); got != status {
 		w.T.Errorf("%s: got status %d, want %d: %s", command, got, status, i.Err)

@@ -69,7 +69,7 @@ func (o *options) table() []flag {
 		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
 		{"label l", &o.labels, "/labels", "`NAME=value` for finding the task"},
 		{"key", &o.key, "", "idempotency `KEY`: a repeated request with it does not create a second task"},
-		{"webhook", &o.webhook, "/webhook", "`URL` that the cluster calls at the end, signed with the secret in ECS_WEBHOOK_SECRET"},
+		{"webhook", &o.webhook, "/webhook", cli.WebhookUsage},
 
 		{"entrypoint", &o.entrypoint, "/entrypoint", "`COMMAND` that replaces the image's ENTRYPOINT; \"\" for none"},
 		{"user u", &r.User, "/user", "`USER`[:group], by name or number"},
@@ -361,11 +361,7 @@ func (o *options) addVariables(e *cli.Env) (err error) {
 		r.Image = cli.WithoutValue(r.Image) // any other error about the image would print the value
 		err = errors.Join(err, fmt.Errorf("%s stands in the place of the image: each variable needs an -e of its own", r.Image))
 	}
-	if o.webhook != "" {
-		r.Webhook = &api.Webhook{URL: o.webhook, Secret: e.Vars.Get("ECS_WEBHOOK_SECRET")}
-		if r.Webhook.Secret == "" {
-			err = errors.Join(err, errors.New("--webhook needs the secret that signs the calls in ECS_WEBHOOK_SECRET: make one with `echo whsec_$(openssl rand -base64 32)`, and give it to the receiver too"))
-		}
-	}
-	return err
+	webhook, noSecret := e.Webhook(o.webhook)
+	r.Webhook = webhook
+	return errors.Join(err, noSecret)
 }

@@ -14,7 +14,8 @@ import (
 
 // Command is `ecsctl schedules`.
 func Command(e *cli.Env) *cobra.Command {
-	return cli.Group("schedules", "Manage the batches and tasks that --schedule has stored", listCommand(e), showCommand(e), startCommand(e),
+	return cli.Group("schedules", "Manage the batches and tasks that --schedule has stored", listCommand(e), showCommand(e),
+		startCommand(e), adoptCommand(e),
 		changeCommand(e, "pause", "Make schedules skip their runs; a run that has started continues", (*api.Client).PauseSchedule),
 		changeCommand(e, "resume", "End the pause of schedules, without making up for skipped runs", (*api.Client).ResumeSchedule),
 		changeCommand(e, "rm", "Remove schedules and their input; their runs and results remain",
@@ -74,5 +75,31 @@ func startCommand(e *cli.Env) *cobra.Command {
 		}
 		_, err = fmt.Fprintln(e.Stdout, b.ID)
 		return err
+	})
+}
+
+func adoptCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "adopt NAME", Short: "Make a schedule of your team run with your key",
+		Long: `Take over a schedule from another key of your team, for example when its holder leaves.
+The schedule keeps its input, times and last runs, and stays paused if it was.
+Its webhook is dropped unless you give one with --webhook.`,
+		Args: names(cli.ExactlyOne), Example: "  ecsctl schedules adopt prices"}
+	url := c.Flags().String("webhook", "", cli.WebhookUsage)
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		webhook, err := e.Webhook(*url)
+		if err != nil {
+			return cli.Exit(cli.ExitUsage, err)
+		}
+		s, err := client.AdoptSchedule(ctx, args[0], api.ScheduleAdoption{Webhook: webhook})
+		if cli.IsUnknownRoute(err) {
+			return errors.New("this control node is too old to adopt a schedule: upgrade the cluster")
+		} else if err != nil {
+			return err
+		}
+		if s.Warning != "" {
+			e.Say("warning: %s", cli.Printable(s.Warning))
+		}
+		e.Say("schedule %s now runs with your key; %s", s.Name, outlook(s))
+		return nil
 	})
 }

@@ -40,6 +40,7 @@ func (h *Schedules) Routes() []route.Route {
 		{Method: "POST", Path: "/v2/schedules/:name/pause", Role: access.Run, Handle: h.change(state.ChangeSchedule{Paused: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/resume", Role: access.Run, Handle: h.change(state.ChangeSchedule{}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/start", Role: access.Run, Handle: h.start},
+		{Method: "POST", Path: "/v2/schedules/:name/adopt", Role: access.Run, Handle: h.adopt, Body: route.UpTo(64 << 10)},
 	}
 }
 

@@ -69,7 +69,12 @@ func (x *Service) runsAs(sn *state.Snapshot, s *state.Schedule) (who access.Prin
 	case sn.CopyOf() != "":
 		stopped = state.ReasonCopy
 	case !ok || who.Owner != s.Owner || !who.Role.May(access.Run):
-		stopped = fmt.Sprintf("the key %s, which stored the schedule, was revoked or may no longer run tasks; store the schedule again with another key", key)
+		remedy := "you can store the schedule again with another key"
+		if _, ofTeam := access.TeamOf(s.Owner); ofTeam {
+			remedy = fmt.Sprintf("another key of the team can take over with `ecsctl schedules adopt %s`", s.Name)
+		}
+		stopped = fmt.Sprintf("the schedule's key %s was revoked, has expired or may no longer run tasks; %s, "+
+			"or an admin can extend an expired key", key, remedy)
 	}
 	return who, stopped
 }

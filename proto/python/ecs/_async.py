@@ -119,6 +119,7 @@ class AsyncSchedule:
     pause = awaitable(Schedule.pause)
     resume = awaitable(Schedule.resume)
     start = creator(Schedule.start, AsyncBatch, abandon)
+    adopt = awaitable(Schedule.adopt)
     delete = awaitable(Schedule.delete)
 
 

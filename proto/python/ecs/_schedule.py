@@ -11,6 +11,7 @@ from typing import Any
 from ._batch import STORE_WITHIN, Batch
 from ._endpoint import Request
 from ._errors import Error
+from ._options import Webhook, encode
 from ._owning import abandon
 from ._submission import Submission
 from ._transport import Transport, key_header, path
@@ -66,6 +67,11 @@ class Schedule:
         request = Request("POST", self._path + "/start", self._query, key_header(idempotency_key))
         return Batch(self._transport, self._transport.submit(request)["id"])
 
+    def adopt(self, *, webhook: Webhook | None = None) -> None:
+        """Make this schedule of your team run with your API key. Its webhook is dropped unless you give one."""
+        headers, body = {"Content-Type": "application/json"}, encode({"webhook": webhook} if webhook else {})
+        self._warn(self._transport.call(Request("POST", self._path + "/adopt", self._query, headers, body)))
+
     def delete(self) -> None:
         """Remove the schedule and its input. Its runs continue, and keep their results."""
         self._transport.send(Request("DELETE", self._path, self._query))
@@ -83,9 +89,12 @@ class Schedule:
             except BaseException:
                 abandon(upload)
                 raise
+        self._warn(record)
+        return self
+
+    def _warn(self, record: dict[str, Any]) -> None:
         if record.get("warning"):
             warnings.warn(f"schedule {self.name}: {record['warning']}")
-        return self
 
 
 def schedule_status(record: dict[str, Any]) -> ScheduleStatus:

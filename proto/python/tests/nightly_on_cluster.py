@@ -48,13 +48,15 @@ class Schedules(Case):
         with mock.patch("ecs._submission.MOST_BATCH_FILES", 1):
             schedule = self.client.set_schedule(
                 "0 3 29 2 *", IMAGE, ["cat", "/all", "/own"], [ecs.Item(files={"/own": b"b"})], files={"/all": b"a"},
-                name="leap", time_zone="Europe/Berlin",
+                name="leap", time_zone="Europe/Berlin", secret_env={"S": "s"},
             )
         due = schedule.status().next[0]
         self.assertEqual((due.hour, due.utcoffset()), (3, timedelta(hours=1)))
         schedule.pause()
         self.assertIn(("leap", True), [(each.name, each.paused) for each in self.client.schedules()])
         schedule.resume()
+        self.assertRaisesRegex(ecs.Error, "webhook/secret", schedule.adopt, webhook={"url": "", "secret": ""})
+        self.assertWarnsRegex(UserWarning, "secret variables S", schedule.adopt)
         self.assertEqual(schedule.start().id, schedule.status().runs[0]["batch"])
         self.assertEqual([result.text for result in self.client.batch("leap").results()], ["ab"])
         schedule.delete()

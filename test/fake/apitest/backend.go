@@ -262,13 +262,20 @@ func (b *Backend) BackedUp() {}
 func (b *Backend) CaughtUp() bool { return true }
 
 func (b *Backend) newBatches(log *slog.Logger) *batch.Service {
+	b.batches = batch.New(b, place.Possible, b.box(), log, batch.Keeping{MaxFinished: func() int { return 100_000 }, Agents: agents{}})
+	return b.batches
+}
+
+func (b *Backend) box() *seal.Box {
 	box, err := seal.NewBox(make([]byte, seal.KeySize))
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	b.batches = batch.New(b, place.Possible, box, log, batch.Keeping{MaxFinished: func() int { return 100_000 }, Agents: agents{}})
-	return b.batches
+	return box
 }
+
+// ReallySealed replaces Seals with the key of the batches, so that retries and scheduled runs can open their secrets.
+func ReallySealed(c *Config) { c.Sealer = c.Reader.(*World).box() }
 
 // Change commits a command and returns its error.
 func (b *Backend) Change(_ context.Context, cmd state.Command, _ string) error {

@@ -553,6 +553,16 @@ startSchedule:
     status: 202
     answer: *running
 
+adoptSchedule:
+  - path: /v2/schedules/$SCHEDULE/adopt
+    body: plain
+    go: |
+      schedule, err := client.AdoptSchedule(ctx, os.Getenv("SCHEDULE"),
+          api.ScheduleAdoption{})
+      CHECK
+      fmt.Println(schedule.Next, schedule.Warning)
+    answer: *schedule
+
 removeSchedule:
   - path: /v2/schedules/$SCHEDULE
     go: |
