@@ -156,15 +156,17 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 	k.Hash, k.RevokedAt, k.RevokedBy = "", c.now, cmd.By
 	k.FormerHash, k.FormerUntil = "", time.Time{}
 	c.access.putKey(&k)
+	c.awaitBackup(CauseAdmins)
 	return Outcome{}
 }
 
 // noteStopped records that the work of a revoked key was stopped, so that the restore of an older state can stop it too.
 func (c *change) noteStopped(id string) {
-	if old, ok := c.access.keysByID.Get([]byte(id)); ok && c.logVersion >= LogVersionKeyLifetimes {
+	if old, ok := c.access.keysByID.Get([]byte(id)); ok && !old.Stopped && c.logVersion >= LogVersionKeyLifetimes {
 		k := *old
 		k.Stopped = true
 		c.access.putKey(&k)
+		c.awaitBackup(CauseAdmins)
 	}
 }
 
@@ -278,6 +280,7 @@ func (cmd RevokeCertificate) apply(c *change) Outcome {
 		}
 	}
 	revoked.Insert(key, &r)
+	c.awaitBackup(CauseAdmins)
 	return Outcome{}
 }
 

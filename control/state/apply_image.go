@@ -1,6 +1,8 @@
 package state
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 
@@ -184,14 +186,18 @@ func (cmd RemoveImage) apply(c *change) Outcome {
 
 func (cmd SetLogin) apply(c *change) Outcome {
 	l, all := cmd.Login, c.images.current()
+	old := all.Login(l.Owner, l.Registry)
 	switch {
 	case len(l.Sealed) == 0:
 		c.images.logins.Remove(&l)
-	case all.Login(l.Owner, l.Registry) == nil && len(all.Logins(l.Owner)) >= MaxLogins:
+	case old == nil && len(all.Logins(l.Owner)) >= MaxLogins:
 		return refuse(task.CodeTooMany, fmt.Sprintf("%s has stored credentials for %d registries, which is the limit: remove some with `ecsctl images logout`", access.OwnerText(l.Owner), MaxLogins))
 	default:
 		l.CreatedAt = c.now
 		c.images.logins.Insert(&l)
+	}
+	if !bytes.Equal(cmp.Or(old, &Login{}).Sealed, l.Sealed) {
+		c.awaitBackup(ownerCause(l.Owner))
 	}
 	return Outcome{}
 }

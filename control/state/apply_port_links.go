@@ -19,5 +19,6 @@ func (cmd RevokePortLinks) apply(c *change) Outcome {
 	next := *t
 	next.LinksRevokedAt = c.nowAfter(t.LinksRevokedAt)
 	c.put(t, &next)
+	c.awaitBackup(ownerCause(t.Owner))
 	return Outcome{Task: &next}
 }

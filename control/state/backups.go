@@ -61,6 +61,9 @@ type Backups struct {
 	HeldBytes int64
 	// HeldResults is how many folders of deleted tasks and batches stay in the store only for backups.
 	HeldResults int
+	// Pending has the revocations, rotations and changed secrets that no backup in the store contains yet. For each
+	// cause, such as CauseAdmins, it has the index of the last one.
+	Pending map[string]uint64
 }
 
 // Backups returns the records of the cluster's backups.
@@ -163,6 +166,7 @@ func (cmd AdvanceBackup) apply(c *change) Outcome {
 	b.From, b.To, b.Complete, b.Bytes = cmd.Index, cmd.Index, cmd.Complete, cmd.Bytes
 	if b.Complete && b.Kind == BackupInStore {
 		c.backups.Failure = ""
+		c.noteBackedUp(b.To)
 	}
 	if b.Complete {
 		c.releaseFolders()
@@ -197,9 +201,12 @@ func (c *change) recoverBackups() {
 	}
 	if c.copyOf != "" { // the backups belong to the original
 		c.backups.All, c.backups.Failure = nil, ""
+		c.backups.Pending = nil
 		c.releaseFolders()
 		return
 	}
+	// A restore may have taken revocations from newer backups, which a sweep deletes.
+	c.awaitBackup(CauseAdmins)
 	c.backups.All = slices.Clone(c.backups.All)
 	key := ""
 	for i, b := range c.backups.All {

@@ -45,6 +45,11 @@ func (cmd RotateKey) apply(c *change) Outcome {
 	}
 	c.access.putKey(&k)
 	c.bindOlderTokens(old)
+	if cmd.By == cmd.ID {
+		c.awaitBackup(keyCause(cmd.ID))
+	} else {
+		c.awaitBackup(CauseAdmins)
+	}
 	return Outcome{}
 }
 
@@ -74,6 +79,7 @@ func (c *change) changeExpiry(old, next *access.Key) error {
 		return errKeyRevoked
 	case !next.ExpiresAt.Equal(old.ExpiresAt):
 		next.Expired, next.ExpirySetAt = false, c.nowAfter(old.ExpirySetAt)
+		c.awaitBackup(CauseAdmins)
 	}
 	return nil
 }

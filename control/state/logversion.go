@@ -124,7 +124,7 @@ const LogVersionFullStore = 10
 const LogVersionHoles = 10
 
 // LogVersionKeyLifetimes is the first log version with RotateKey, ExpireKeys, NoteKeyUse and AdoptSchedule, with the
-// role read, and with access.Key.Stopped and access.Token.Proof.
+// role read, and with access.Key.Stopped, access.Token.Proof and Backups.Pending.
 const LogVersionKeyLifetimes = 10
 
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer

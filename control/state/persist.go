@@ -74,6 +74,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 
 		BackupRecords: uint64(len(sn.backups.All) + sn.held.Len()),
 		BackupFailure: sn.backups.Failure,
+		BackupPending: sn.backups.Pending,
 		Secrets:       uint64(sn.secrets.byName.Len()),
 		Schedules:     uint64(sn.schedules.byName.Len()),
 	}
@@ -201,6 +202,7 @@ func (c *change) read(r *bufio.Reader) error {
 	c.recoveredAt, c.copyOf, c.settings = header.GetRecoveredAt(), header.GetCopyOf(), settingsOf(header)
 	c.storeNotes = NoteStore{Prepared: header.GetStoreNotes().GetPrepared(), Swept: header.GetStoreNotes().GetSwept()}
 	c.backups.Failure = header.GetBackupFailure()
+	c.backups.Pending = header.GetBackupPending()
 	if n := header.GetWishes(); n > MaxPrewarms {
 		return fmt.Errorf("%d prewarm requests, at most %d are allowed", n, MaxPrewarms)
 	}

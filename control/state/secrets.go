@@ -101,8 +101,11 @@ func (cmd SetSecret) apply(c *change) Outcome {
 	switch {
 	case c.logVersion < LogVersionSecrets:
 		return Outcome{Err: ErrLogVersionPending("storing a secret")}
+	case len(next.Sealed) == 0 && old == nil:
+		return Outcome{}
 	case len(next.Sealed) == 0:
 		c.secrets.Remove(&next)
+		c.awaitBackup(ownerCause(next.Owner))
 		return Outcome{}
 	case old != nil && bytes.Equal(old.Sealed, next.Sealed): // no two encryptions are equal, so the command was repeated
 		return Outcome{Existed: true}
@@ -135,6 +138,7 @@ func (cmd SetSecret) apply(c *change) Outcome {
 			access.OwnerText(next.Owner), MaxSecrets, MaxSecretsBytes>>20))
 	}
 	c.secrets.Insert(&next)
+	c.awaitBackup(ownerCause(next.Owner))
 	return Outcome{}
 }
 

@@ -31,6 +31,7 @@ package version
 //	   the columns of their table or without items; schedules (release 1.4.0)
 //	10 tasks wait for an outage of their image's source; a node that is undrained is no longer set aside;
 //	   backups have checksums, and release deleted results if the store is full;
+//	   revocations, rotations and changed secrets are noted until a backup has them;
 //	   an outage does not use up the time of a saved sandbox;
 //	   the holes of sparse files do not count towards an image's size;
 //	   a caller withdraws only its own resume; pauses of sandboxes whose machine does not respond;

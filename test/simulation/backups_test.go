@@ -28,7 +28,9 @@ type backedUp struct {
 }
 
 func withBackups(t *testing.T, o simulation.Options, f func(backedUp)) {
-	o.HasAuthority = func(string) bool { return true }
+	if o.HasAuthority == nil {
+		o.HasAuthority = func(string) bool { return true }
+	}
 	withStore(t, o, func(c stored) {
 		b := enableBackups(c)
 		b.awaitBackup(time.Minute)

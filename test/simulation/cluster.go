@@ -40,6 +40,8 @@ type Options struct {
 	SpoolSize int64
 	// Store is the cluster's object store [none].
 	Store objectstore.Store
+	// ReachesStore reports whether a control node can write to Store at the moment. Nil: all can.
+	ReachesStore func(node string) bool
 	// SlowKill is the longest time that an engine takes to end a program. The end of
 	// programs two seconds before the lease's end and the leader's margin must cover it.
 	SlowKill time.Duration

@@ -210,7 +210,7 @@ func (n *Control) Start() {
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: measure.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
 		ScheduleClock: func() time.Time { return c.opts.ScheduleClock(h.Name()) },
-		Objects:       objects.Config{Store: c.opts.Store, URL: "memory://"},
+		Objects:       objects.Config{Store: c.storeOf(h.Name()), URL: "memory://"},
 	})
 	if err != nil {
 		c.T.Fatalf("control node %s: %v", h.Name(), err)

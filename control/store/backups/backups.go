@@ -74,6 +74,7 @@ type Service struct {
 	cfg  Config
 	turn chan struct{} // one slot, which is taken while this node writes a backup into the store
 
+	pending *pendingChanges
 	checker *checker
 	checks  *rate.Limiter // for the calls of Check
 }
@@ -81,6 +82,7 @@ type Service struct {
 // New returns a Service.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, turn: make(chan struct{}, 1), checks: rate.NewLimiter(checksPerSecond, checksAtOnce)}
+	s.pending = newPendingChanges(&s.cfg)
 	s.checker = &checker{cfg: &s.cfg}
 	return s
 }

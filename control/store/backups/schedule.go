@@ -29,10 +29,17 @@ const (
 	lostAtOnce   = 20
 	flawedAtOnce = 5
 	replaceEvery = 5 * time.Minute
+	// An extra backup for a pending change begins leastGap or more after the previous backup has begun. The other nodes
+	// leave it to the leader for stepInForChange, and up to half as long again. That leaves time to write it in a minute.
+	leastGap        = 15 * time.Second
+	stepInForChange = 20 * time.Second
+	// unpacedBytesPerSecond is a low estimate of how fast an extra backup is written.
+	unpacedBytesPerSecond = 50 << 20
 )
 
-// Run makes the backups that are due, until ctx ends. Usually the leader makes them. The other nodes step in if it does
-// not, because it may be unable to reach the store, or lack the key of the cluster's authority.
+// Run makes the backups that are due, and the extra ones for pending changes, until ctx ends. Usually the leader makes
+// them. The other nodes step in if it does not, because it may be unable to reach the store, or lack the key of the
+// cluster's authority.
 func (s *Service) Run(ctx context.Context) error {
 	pauses := wait.Backoff{First: firstRetry, Longest: longestRetry}
 	lost := rate.NewLimiter(rate.Every(replaceEvery), lostAtOnce)
@@ -57,11 +64,11 @@ func (s *Service) Run(ctx context.Context) error {
 			continue
 		}
 		isTurn := s.cfg.State.Leads() || s.cfg.Keys != nil && time.Now().After(stepIn)
-		if !isTurn || inProgress(all, time.Now()) {
-			continue
-		}
 		begins := false
 		switch {
+		case s.isExtraDue():
+			begins = true
+		case !isTurn || inProgress(all, time.Now()):
 		case due(all, policy, time.Now()):
 			begins = true
 		case last.Missing:
@@ -72,12 +79,27 @@ func (s *Service) Run(ctx context.Context) error {
 		if !begins {
 			continue
 		}
+		storeFailed := s.cfg.Monitor.Problem() != nil
 		if _, err := s.Take(ctx); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("the backup has failed, and is tried again", "err", err)
-			s.awaitRetry(ctx, pauses.Next())
+			s.awaitRetry(ctx, pauses.Next(), storeFailed)
 		}
 	}
 	return ctx.Err()
+}
+
+// isExtraDue reports whether this node is to begin a backup for a pending change. A backup in progress holds it up only
+// for as long as that should take without its pace, because its node may have died.
+func (s *Service) isExtraDue() bool {
+	waited, waits := s.pending.longestWait()
+	isTurn := s.cfg.State.Leads() || waited > stepInForChange+rand.N(stepInForChange/2)
+	if !waits || !isTurn || s.cfg.Keys == nil {
+		return false
+	}
+	all := s.cfg.State.Snapshot().Backups()
+	last, _ := lastComplete(all)
+	writing := time.Duration(last.Bytes/unpacedBytesPerSecond) * time.Second
+	return time.Since(last.At).Abs() >= leastGap && !begunWithin(all, time.Now(), leastGap+writing)
 }
 
 // canImproveOn reports whether a backup lacks results or a checksum, and a better one can be made now. An extra backup
@@ -88,16 +110,20 @@ func (s *Service) canImproveOn(last state.Backup) bool {
 	return (last.ResultsReleased || lacksChecksum) && hasSpace
 }
 
-// awaitRetry pauses after a failed backup. The pause ends early when a failing store recovers, or when ctx ends.
-func (s *Service) awaitRetry(ctx context.Context, pause time.Duration) {
+// awaitRetry pauses after a failed backup. The pause ends early when a failing store recovers, when a change begins to
+// wait for which no backup has been tried yet, or when ctx ends. hasFailed says that the store failed before the
+// backup, during which it may have recovered.
+func (s *Service) awaitRetry(ctx context.Context, pause time.Duration, hasFailed bool) {
 	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
-	for hasFailed := false; ctx.Err() == nil; {
+	_, hasWaited := s.pending.longestWait()
+	for ctx.Err() == nil {
 		fails := s.cfg.Monitor.Problem() != nil
-		if hasFailed && !fails {
+		_, waits := s.pending.longestWait()
+		if hasFailed && !fails || waits && !hasWaited {
 			return
 		}
-		hasFailed = fails
+		hasFailed, hasWaited = fails, waits
 		_ = wait.Sleep(ctx, time.Second) // the loop checks ctx
 	}
 }
@@ -125,6 +151,11 @@ func inProgress(all state.Backups, now time.Time) bool {
 	if last, _ := lastComplete(all); last.Missing {
 		within = min(within, leastWithin+4*time.Duration(last.Bytes/bytesPerSecond)*time.Second)
 	}
+	return begunWithin(all, now, within)
+}
+
+// begunWithin reports whether a backup into the store has begun recently, and is not complete.
+func begunWithin(all state.Backups, now time.Time, within time.Duration) bool {
 	return slices.ContainsFunc(all.All, func(b state.Backup) bool {
 		return b.Kind == state.BackupInStore && !b.Complete && now.Sub(b.At).Abs() < within
 	})

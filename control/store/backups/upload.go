@@ -30,7 +30,8 @@ func (s *Service) upload(
 		return 0, err
 	}
 	term, limit := s.cfg.Term(), rate.NewLimiter(bytesPerSecond, burstBytes)
-	saved := backupfile.File{Name: backupfile.State, Generate: func(w io.Writer) error { return sn.Archive(paced{ctx, limit, w}, term) }}
+	generate := func(w io.Writer) error { return sn.Archive(paced{ctx, limit, s.pending, w}, term) }
+	saved := backupfile.File{Name: backupfile.State, Generate: generate}
 	upload := s.cfg.Store.Begin(ctx, uploader, task.ID(e.ID), backupfile.Stream)
 	defer upload.Close() // after an error, the objects are deleted with their folder
 	files = append([]backupfile.File{saved}, files...)
@@ -43,14 +44,21 @@ func (s *Service) upload(
 	return upload.Size(), nil
 }
 
-// paced is a writer with a limited rate.
+// paced is a writer with a limited rate. It drops the limit once a change waits, either for this backup or for its end.
 type paced struct {
-	ctx   context.Context
-	limit *rate.Limiter
-	to    io.Writer
+	ctx     context.Context
+	limit   *rate.Limiter
+	pending *pendingChanges
+	to      io.Writer
 }
 
 func (p paced) Write(data []byte) (int, error) {
+	if p.limit.Limit() == rate.Inf {
+		return p.to.Write(data)
+	}
+	if _, waits := p.pending.longestWait(); waits {
+		p.limit.SetLimit(rate.Inf)
+	}
 	if err := p.limit.WaitN(p.ctx, min(len(data), burstBytes)); err != nil {
 		return 0, err
 	}

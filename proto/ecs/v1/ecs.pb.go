@@ -10173,6 +10173,8 @@ type SnapshotHeader struct {
 	BackupFailure string `protobuf:"bytes,167,opt,name=backup_failure,json=backupFailure,proto3" json:"backup_failure,omitempty"`
 	Secrets       uint64 `protobuf:"varint,290,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	Schedules     uint64 `protobuf:"varint,300,opt,name=schedules,proto3" json:"schedules,omitempty"`
+	// Since log version 10.
+	BackupPending map[string]uint64 `protobuf:"bytes,168,rep,name=backup_pending,json=backupPending,proto3" json:"backup_pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see state.Backups
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10401,6 +10403,13 @@ func (x *SnapshotHeader) GetSchedules() uint64 {
 		return x.Schedules
 	}
 	return 0
+}
+
+func (x *SnapshotHeader) GetBackupPending() map[string]uint64 {
+	if x != nil {
+		return x.BackupPending
+	}
+	return nil
 }
 
 type ScheduleTiming struct {
@@ -18510,7 +18519,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18522,7 +18531,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19535,7 +19544,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"heldFolder\x12/\n" +
 	"\x06secret\x18\xa2\x02 \x01(\v2\x14.ecs.v1.StoredSecretH\x00R\x06secret\x12/\n" +
 	"\bschedule\x18\xac\x02 \x01(\v2\x10.ecs.v1.ScheduleH\x00R\bscheduleB\x06\n" +
-	"\x04kind\"\xde\b\n" +
+	"\x04kind\"\xf3\t\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -19569,13 +19578,17 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0ebackup_records\x18\xa6\x01 \x01(\x04R\rbackupRecords\x12&\n" +
 	"\x0ebackup_failure\x18\xa7\x01 \x01(\tR\rbackupFailure\x12\x19\n" +
 	"\asecrets\x18\xa2\x02 \x01(\x04R\asecrets\x12\x1d\n" +
-	"\tschedules\x18\xac\x02 \x01(\x04R\tschedules\x1aL\n" +
+	"\tschedules\x18\xac\x02 \x01(\x04R\tschedules\x12Q\n" +
+	"\x0ebackup_pending\x18\xa8\x01 \x03(\v2).ecs.v1.SnapshotHeader.BackupPendingEntryR\rbackupPending\x1aL\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\x05value\x18\x02 \x01(\v2\x0f.ecs.v1.SettingR\x05value:\x028\x01\x1aW\n" +
 	"\x12LocalSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\"o\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\x1a@\n" +
+	"\x12BackupPendingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"o\n" +
 	"\x0eScheduleTiming\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
@@ -20218,7 +20231,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 237)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 238)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -20455,8 +20468,9 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	nil,                            // 232: ecs.v1.LocalSettings.ValuesEntry
 	nil,                            // 233: ecs.v1.SnapshotHeader.SettingsEntry
 	nil,                            // 234: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 235: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil),    // 236: ecs.v1.ImageManifest.Layer
+	nil,                            // 235: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 236: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil),    // 237: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -20633,113 +20647,114 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	77,  // 171: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
 	233, // 172: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
 	234, // 173: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	108, // 174: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	115, // 175: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	108, // 176: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 177: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	114, // 178: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	115, // 179: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	108, // 180: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	114, // 181: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	235, // 182: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	163, // 183: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	122, // 184: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	123, // 185: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	125, // 186: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	128, // 187: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	126, // 188: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	127, // 189: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	24,  // 190: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	31,  // 191: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	31,  // 192: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	144, // 193: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	124, // 194: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	31,  // 195: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	17,  // 196: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	23,  // 197: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	31,  // 198: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	136, // 199: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	137, // 200: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	138, // 201: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	143, // 202: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	145, // 203: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	146, // 204: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	147, // 205: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	135, // 206: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	130, // 207: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	131, // 208: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	134, // 209: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	132, // 210: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	144, // 211: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	31,  // 212: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	31,  // 213: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	133, // 214: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	133, // 215: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	133, // 216: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	31,  // 217: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	31,  // 218: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	53,  // 219: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	31,  // 220: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 221: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 222: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 223: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	31,  // 224: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	31,  // 225: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	31,  // 226: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	31,  // 227: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 228: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	31,  // 229: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	31,  // 230: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	31,  // 231: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	31,  // 232: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	31,  // 233: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	155, // 234: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	156, // 235: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	27,  // 236: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	160, // 237: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 238: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	24,  // 239: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	163, // 240: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	27,  // 241: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 242: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	24,  // 243: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	163, // 244: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 245: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 246: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 247: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	163, // 248: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 249: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 250: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 251: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 252: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	185, // 253: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	31,  // 254: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	31,  // 255: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	188, // 256: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	31,  // 257: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	189, // 258: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	163, // 259: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	103, // 260: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	163, // 261: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	31,  // 262: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	206, // 263: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	206, // 264: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	208, // 265: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	208, // 266: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	236, // 267: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	31,  // 268: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	220, // 269: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	31,  // 270: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	18,  // 271: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 272: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	79,  // 273: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	81,  // 274: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	119, // 275: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	276, // [276:276] is the sub-list for method output_type
-	276, // [276:276] is the sub-list for method input_type
-	276, // [276:276] is the sub-list for extension type_name
-	276, // [276:276] is the sub-list for extension extendee
-	0,   // [0:276] is the sub-list for field type_name
+	235, // 174: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	108, // 175: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	115, // 176: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	108, // 177: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 178: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	114, // 179: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	115, // 180: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	108, // 181: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	114, // 182: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	236, // 183: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	163, // 184: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	122, // 185: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	123, // 186: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	125, // 187: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	128, // 188: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	126, // 189: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	127, // 190: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	24,  // 191: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	31,  // 192: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	31,  // 193: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	144, // 194: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	124, // 195: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	31,  // 196: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	17,  // 197: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	23,  // 198: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	31,  // 199: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	136, // 200: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	137, // 201: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	138, // 202: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	143, // 203: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	145, // 204: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	146, // 205: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	147, // 206: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	135, // 207: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	130, // 208: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	131, // 209: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	134, // 210: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	132, // 211: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	144, // 212: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	31,  // 213: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	31,  // 214: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	133, // 215: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	133, // 216: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	133, // 217: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	31,  // 218: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	31,  // 219: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	53,  // 220: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	31,  // 221: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 222: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 223: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 224: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	31,  // 225: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	31,  // 226: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	31,  // 227: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	31,  // 228: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 229: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	31,  // 230: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	31,  // 231: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	31,  // 232: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	31,  // 233: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	31,  // 234: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	155, // 235: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	156, // 236: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	27,  // 237: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	160, // 238: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 239: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	24,  // 240: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	163, // 241: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	27,  // 242: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 243: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	24,  // 244: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	163, // 245: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 246: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 247: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	170, // 248: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	163, // 249: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 250: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 251: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 252: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	163, // 253: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 254: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	31,  // 255: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	31,  // 256: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	188, // 257: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	31,  // 258: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	189, // 259: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	163, // 260: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	103, // 261: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	163, // 262: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	31,  // 263: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	206, // 264: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	206, // 265: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	208, // 266: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	208, // 267: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	237, // 268: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	31,  // 269: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	220, // 270: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	31,  // 271: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	18,  // 272: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 273: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	79,  // 274: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	81,  // 275: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	119, // 276: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	277, // [277:277] is the sub-list for method output_type
+	277, // [277:277] is the sub-list for method input_type
+	277, // [277:277] is the sub-list for extension type_name
+	277, // [277:277] is the sub-list for extension extendee
+	0,   // [0:277] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -20887,7 +20902,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   237,
+			NumMessages:   238,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
