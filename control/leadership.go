@@ -96,6 +96,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	all.start(ctx, "forget_nodes", s.Roster.ForgetGone)
 	all.start(ctx, "rotate_gossip_keys", s.Rotator.Lead)
 	all.start(ctx, "create_first_key", s.Keys.CreateFirst)
+	all.start(ctx, "expire_keys", s.Keys.RecordExpiries)
 	all.start(ctx, "finalize_upgrade", s.upgrader.Lead)
 	all.start(ctx, "clean_store", func(ctx context.Context) error { return s.Membership.Undisputed(ctx, s.cleaner.Lead) })
 	all.start(ctx, "prune_backups", func(ctx context.Context) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/proto/api"
 )
@@ -17,7 +18,7 @@ func (s *Server) Operator() http.Handler { return s.operator }
 // Invite creates a join token for root on this machine. The token does not depend on an API
 // key, because root can also read the authority's key.
 func (s *Server) Invite(ctx context.Context, r api.TokenRequest) (token string, err error) {
-	made, _, err := s.authority.MakeToken(ctx, r, "")
+	made, _, err := s.authority.MakeToken(ctx, r, access.Principal{})
 	if err != nil {
 		return "", err
 	}

@@ -93,6 +93,7 @@ type Server struct {
 	backups *backups.Service
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
+	keyUse    *auth.UseRecorder
 	authority *ca.Authority
 	enforcer  *ca.Enforcer
 
@@ -146,6 +147,7 @@ func New(cfg Config) (*Server, error) {
 		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Log: cfg.Log, Audit: cfg.Audit})
 	s.Keys = auth.NewKeys(auth.KeysConfig{State: s.peers, OneVersion: s.upgrader.OneVersion,
 		Given: cfg.GivenKey, First: cfg.FirstKey, Log: cfg.Log, Audit: cfg.Audit})
+	s.keyUse = auth.NewUseRecorder(s.peers)
 	s.authority = ca.New(ca.Config{Signer: cfg.Authority, State: s.peers, Gossip: s.Members, GossipKeys: cfg.Gossip.Keys,
 		Keyring: s.keyring, Peer: cfg.Peer, Log: cfg.Log, Audit: cfg.Audit})
 	s.enforcer = ca.NewEnforcer(s.peers, cfg.Guard, cfg.Log)
@@ -193,7 +195,7 @@ func (s *Server) createAPI() {
 		Agents: s.relay, Images: s.scheduler, Memory: memory, Schedules: s.schedules,
 		Files: s.files, StoredImages: s.images, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner, Backups: s.backups,
 		Cluster: s.Health, Roster: s.Roster, Keys: s.Keys, Authority: s.authority, Upgrader: s.upgrader, Settings: s.settings,
-		Rotate: s.Rotator.Rotate, Version: cfg.Version,
+		Rotate: s.Rotator.Rotate, KeyUsed: s.keyUse.Used, Version: cfg.Version,
 		History: s.history, Logs: relay.NewLogs(cfg.ID, cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Log: cfg.Log, Audit: cfg.Audit, Stats: cfg.Metrics, Metrics: cfg.MetricsHandler,
 	}
@@ -318,6 +320,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.runForBackups(life, s.backups.Run) })
 	g.Go(func() error { return s.runForBackups(life, s.backups.ReleaseResults) })
 	g.Go(func() error { return s.enforcer.Run(life) })
+	g.Go(func() error { return s.keyUse.Run(life) })
 	open, closePublic := context.WithCancel(life)
 	defer closePublic()
 	answered := make(chan struct{})

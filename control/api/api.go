@@ -93,6 +93,7 @@ type Services struct {
 	Cluster   cluster.Reporter
 	Roster    nodes.Roster
 	Keys      keys.Backend
+	KeyUsed   func(key string) // is called for each admitted request, and must not block
 	Authority join.Authority
 	Upgrader  cluster.Upgrader
 	Settings  cluster.Settings
@@ -160,7 +161,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 	built := &templates.Resource{Env: foreign, Images: s.StoredImages}
 	stored := &e2bsecrets.Resource{Env: foreign}
 
-	h.middleware = middleware{env: env, admitter: newAdmitter(gate),
+	h.middleware = middleware{env: env, admitter: newAdmitter(gate), keyUsed: s.KeyUsed,
 		routers: []*router{newRouter(proxy.Protocol()), newRouter(inside.Protocol(code.Routes(foreign))), newRouter(pages.Protocol()),
 			newRouter(boxes.Protocol()), newRouter(built.Protocol()), newRouter(stored.Protocol()), own},
 		active:   &activeRequests{keys: callers, log: s.Log, all: make(map[*activeRequest]struct{})},

@@ -171,6 +171,8 @@ type stuck struct{}
 
 func (stuck) Holder(string) (access.Principal, string, bool) { return access.Principal{}, "", false }
 
+func (s stuck) FormerHolder(key string) (access.Principal, string, bool) { return s.Holder(key) }
+
 func (stuck) Remembered(string, string) (access.Principal, bool) { return access.Principal{}, false }
 
 func (stuck) Behind() bool { return false }

@@ -26,6 +26,7 @@ type middleware struct {
 	admitter *admitter
 	active   *activeRequests
 	observer *observer
+	keyUsed  func(key string)
 }
 
 // ServeHTTP implements http.Handler.
@@ -66,6 +67,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, plain *http.Request) {
 	defer end()
 	ctx := telemetry.WithOwner(r.Context(), r.Caller.Owner)
 	if r.Caller.Owner != "" {
+		m.keyUsed(r.Caller.Key)
 		active, release := m.active.add(ctx, r.Caller)
 		defer release()
 		ctx = active

@@ -20,6 +20,7 @@ import (
 	httpapi "ecs/control/api"
 	"ecs/control/api/route"
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -139,11 +140,11 @@ func callsOf(w *apitest.World) map[string]func() int {
 			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
 			return w.Do(http.MethodPatch, "/v2/keys/"+made.ID, `{"max_running":2,"rate":null}`).Status
 		},
-		"DELETE /v2/keys/{id}": func() int {
-			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
-			return w.Do(del, "/v2/keys/"+made.ID, "").Status
-		},
-		"GET /v2/join/tokens": call(get, "/v2/join/tokens", ""),
+		"DELETE /v2/keys/{id}":         withNewKey(del, ""),
+		"GET /v2/keys/{id}":            withNewKey(get, ""),
+		"GET /v2/keys/{id}/dependents": withNewKey(get, "/dependents"),
+		"POST /v2/keys/{id}/rotate":    withNewKey(post, "/rotate"),
+		"GET /v2/join/tokens":          call(get, "/v2/join/tokens", ""),
 		"DELETE /v2/join/tokens/{id}": func() int {
 			made := apitest.DecodeAs[api.IssuedToken](w.T, w.Do(post, "/v2/join/tokens", `{"role":"agent"}`))
 			return w.Do(del, "/v2/join/tokens/"+apitest.TokenID(w.T, made.Token), "").Status
@@ -189,6 +190,12 @@ func imageCallsOf(w *apitest.World) map[string]func() int {
 			w.Do(http.MethodPut, login, credentials, as...)
 			w.Do(http.MethodPut, "/v2/secrets/A", `{"value":"v"}`, as...)
 			return w.Do(method, path, body, as...).Status
+		}
+	}
+	withNewKey := func(method, suffix string) func() int {
+		return func() int {
+			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
+			return w.Do(method, "/v2/keys/"+made.ID+suffix, "").Status
 		}
 	}
 	return map[string]func() int{
@@ -284,6 +291,7 @@ func TestExamplesAreAccepted(t *testing.T) {
 	w := apitest.NewSandboxWorld(t, apitest.KeepingFiles(new(storetest.Memory)))
 	w.Apply(state.Found{Cluster: "c"})
 	id, _ := w.Sandbox()
+	putKey(w, string(id), "secret", access.Run, access.Limits{}) // for the paths in which {id} is a key
 	names := strings.NewReplacer("{port}", "8000", "{id}", string(id), "{name}", "c", "{pid}", "7")
 	w.RunsV1()
 	var doc struct {

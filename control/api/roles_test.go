@@ -78,6 +78,7 @@ func allowedCallers() map[string]string {
 
 		"POST /v2/nodes/:id/leave": adminsOnly, "POST /v2/cluster/gossip-key": adminsOnly, "POST /v2/cluster/upgrade": adminsOnly,
 		"GET /v2/keys": adminsOnly, "POST /v2/keys": adminsOnly, "PATCH /v2/keys/:id": adminsOnly, "DELETE /v2/keys/:id": adminsOnly,
+		"GET /v2/keys/:id": runners, "POST /v2/keys/:id/rotate": runners, "GET /v2/keys/:id/dependents": adminsOnly,
 		"GET /v2/join/tokens": adminsOnly, "POST /v2/join/tokens": adminsOnly, "DELETE /v2/join/tokens/:id": adminsOnly,
 		"GET /v2/revocations": adminsOnly, "POST /v2/revocations": adminsOnly,
 	}
@@ -122,7 +123,8 @@ func TestRoutesNeedTheirRoles(t *testing.T) {
 		}
 		delete(allowed, name)
 		for caller := range strings.FieldsSeq(anybody) {
-			r, refusal := httptest.NewRequest(rt.Method, "https://localhost"+strings.Replace(rt.Path, ":id", "unknown", 1), nil), http.StatusUnauthorized
+			// The id is that of the caller, because a key that is no admin may name only itself.
+			r, refusal := httptest.NewRequest(rt.Method, "https://localhost"+strings.Replace(rt.Path, ":id", caller, 1), nil), http.StatusUnauthorized
 			if caller != noKey {
 				r.SetBasicAuth(caller, "secret")
 				refusal = http.StatusForbidden

@@ -1,5 +1,5 @@
 // Package auth manages API keys. Keyring checks the keys and secrets of callers against the
-// replicated state and an htpasswd file. Keys creates, changes and revokes keys.
+// replicated state and an htpasswd file. Keys creates and changes keys, and UseRecorder notes when they were last used.
 package auth
 
 import (
@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,7 +41,9 @@ type Authenticator interface {
 	// Holder returns the principal of a key without checking a secret. stamp changes when
 	// the key's secret does. ok is false if the key is not valid.
 	Holder(key string) (who access.Principal, stamp string, ok bool)
-	// StillValid reports whether an authenticated caller's key is valid and unchanged.
+	// FormerHolder is like Holder for the secret that a rotation has replaced. ok is true only during the overlap.
+	FormerHolder(key string) (who access.Principal, stamp string, ok bool)
+	// StillValid reports whether an authenticated caller's key and secret are still valid.
 	StillValid(who access.Principal) bool
 	// Changed returns a channel that is closed when the result of StillValid may have
 	// changed. Some changes do not close it, so also call StillValid after the returned time, unless that is 0.
@@ -93,6 +96,9 @@ type Keyring struct {
 	guesses  *limit.Limiter
 	hashing  chan struct{} // holds one element while a slow hash is computed
 
+	now    func() time.Time
+	passed passedDeadlines
+
 	macKey   []byte // key of the MACs in verified
 	mu       sync.Mutex
 	verified map[string][sha256.Size]byte // by API key
@@ -104,7 +110,7 @@ func NewKeyring(file *Htpasswd, role access.Role, record Record) *Keyring {
 	memory := make([]byte, sha256.Size)
 	_, _ = rand.Read(memory) // never returns an error, see crypto/rand
 	return &Keyring{
-		file: file, fileRole: role, record: record, macKey: memory,
+		file: file, fileRole: role, record: record, macKey: memory, now: time.Now,
 		guesses:  limit.New(maxAddresses),
 		hashing:  make(chan struct{}, 1),
 		verified: make(map[string][sha256.Size]byte),
@@ -118,45 +124,26 @@ func (k *Keyring) LogTo(log *slog.Logger) {
 	}
 }
 
-// entry is a valid API key.
-type entry struct {
-	access.Principal
-	hash
-}
-
-// find looks a key up. The file is not used for keys that were revoked in the state.
-func (k *Keyring) find(key string) (entry, bool) {
-	if k.record != nil {
-		if r := k.record.Snapshot().Key(key); r != nil {
-			if !r.Counts() {
-				return entry{}, false
-			}
-			return entry{access.Principal{Key: r.ID, Owner: r.Owner(), Role: r.Role, Limits: r.Limits, Proof: sha256.Sum256([]byte(r.Hash))},
-				parseStoredHash(r.Hash)}, true
-		}
-	}
-	if k.file == nil {
-		return entry{}, false
-	}
-	h, ok := k.file.current().users[key]
-	if !ok {
-		return entry{}, false
-	}
-	return entry{access.Principal{Key: key, Owner: key, Role: k.fileRole, Proof: sha256.Sum256([]byte(h.stored))}, h}, true
-}
-
 // Behind implements Authenticator. After a start, the state is that of the last snapshot until a leader says which later
 // entries are committed.
 func (k *Keyring) Behind() bool { return k.record != nil && !k.record.CaughtUp() }
 
-// Holder returns the principal of a key without checking a secret. stamp changes when the
-// key's secret does. ok is false if the key is not valid, or this node is Behind.
+// Holder implements Authenticator. ok is also false while this node is Behind.
 func (k *Keyring) Holder(key string) (who access.Principal, stamp string, ok bool) {
-	if k.Behind() {
+	return k.holder(key, 0)
+}
+
+// FormerHolder implements Authenticator.
+func (k *Keyring) FormerHolder(key string) (who access.Principal, stamp string, ok bool) {
+	return k.holder(key, 1)
+}
+
+func (k *Keyring) holder(key string, position int) (who access.Principal, stamp string, ok bool) {
+	valid := k.find(key)
+	if k.Behind() || position >= len(valid) {
 		return access.Principal{}, "", false
 	}
-	e, ok := k.find(key)
-	return e.Principal, e.stored, ok
+	return valid[position].Principal, valid[position].stored, true
 }
 
 // Remembered accepts a key and its secret if checking them takes only microseconds, because the
@@ -165,48 +152,40 @@ func (k *Keyring) Remembered(key, secret string) (access.Principal, bool) {
 	if k.Behind() || len(key) > maxSecret || len(secret) > maxSecret {
 		return access.Principal{}, false
 	}
-	e, ok := k.find(key)
-	switch {
-	case !ok:
-		return access.Principal{}, false
-	case e.slow:
-		ok = k.isVerified(key, k.mac(key, secret, e.stored))
-	default:
-		ok = e.matches(secret)
+	for _, e := range k.find(key) {
+		if e.slow && k.isVerified(key, k.mac(key, secret, e.stored)) || !e.slow && e.matches(secret) {
+			return e.Principal, true
+		}
 	}
-	if !ok {
-		return access.Principal{}, false
-	}
-	return e.Principal, true
+	return access.Principal{}, false
 }
 
-// StillValid reports whether an authenticated caller's key is valid and has the same secret and
+// StillValid reports whether an authenticated caller's key and secret are still valid, with the same
 // rights. Its limits may have changed.
 func (k *Keyring) StillValid(who access.Principal) bool {
-	e, ok := k.find(who.Key)
-	who.Limits = e.Limits
-	return ok && e.Principal == who
+	return slices.ContainsFunc(k.find(who.Key), func(e entry) bool {
+		who.Limits = e.Limits
+		return e.Principal == who
+	})
 }
 
-// Holds reports whether a key is valid and has the rights of a role.
-func (k *Keyring) Holds(key string, role access.Role) bool {
-	e, ok := k.find(key)
-	return ok && e.Role.May(role)
-}
-
-// Changed returns a channel that is closed when keys in the replicated state change, and
-// how often to check the htpasswd file; 0 if there is none.
+// Changed returns a channel that is closed when keys in the replicated state change, and when to
+// look for expired keys or at the htpasswd file; 0 if neither is needed.
 func (k *Keyring) Changed() (changed <-chan struct{}, again time.Duration) {
 	if k.record != nil {
-		changed = k.record.Snapshot().WatchKeys()
+		sn := k.record.Snapshot()
+		changed = sn.WatchKeys()
+		if next, ok := sn.NextKeyExpiry(); ok {
+			again = pauseUntil(next, k.now())
+		}
 	}
-	if k.file != nil {
+	if k.file != nil && (again == 0 || again > checkInterval) {
 		again = checkInterval
 	}
 	return changed, again
 }
 
-// Authenticate checks a key and its secret. The error is ErrWrongSecret, ErrBehind, a
+// Authenticate checks a key and its secret. The error is ErrWrongSecret, an *ExpiredError, ErrBehind, a
 // *limit.Excess after too many wrong secrets from the same address, or the context's error.
 func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal, error) {
 	if p, ok := k.Remembered(a.Key, a.Secret); ok {
@@ -218,9 +197,10 @@ func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal
 	if err := k.mayGuess(a); err != nil {
 		return access.Principal{}, err
 	}
-	checked, err := k.check(ctx, a)
+	checked := k.find(a.Key)
+	who, err := k.check(ctx, a, checked)
 	if !errors.Is(err, ErrWrongSecret) {
-		return checked.Principal, err
+		return who, err
 	}
 	k.guesses.Spend(a.From, Guesses(), time.Now())
 	if k.record == nil {
@@ -231,62 +211,60 @@ func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal
 	if err := k.record.Sync(ctx); err != nil {
 		return access.Principal{}, errors.Join(ErrBehind, err)
 	}
-	if e, _ := k.find(a.Key); e.stored == checked.stored {
-		return access.Principal{}, ErrWrongSecret
+	unchecked := slices.DeleteFunc(k.find(a.Key), func(e entry) bool {
+		return slices.ContainsFunc(checked, func(old entry) bool { return old.stored == e.stored })
+	})
+	who, err = k.check(ctx, a, unchecked)
+	if errors.Is(err, ErrWrongSecret) {
+		return access.Principal{}, k.whyRefused(a)
 	}
-	if checked, err = k.check(ctx, a); err == nil {
+	if err == nil {
 		k.guesses.Refund(a.From, Guesses(), time.Now())
 	}
-	return checked.Principal, err
+	return who, err
 }
 
 func (k *Keyring) mayGuess(a Attempt) error {
 	return k.guesses.Check(a.From, Guesses(), LimitGuesses, time.Now())
 }
 
-// check compares a pair with the key as this node knows it. With ErrWrongSecret it also
-// returns the hash that the secret does not match.
-func (k *Keyring) check(ctx context.Context, a Attempt) (entry, error) {
+// check returns the principal of the entry that matches a secret.
+func (k *Keyring) check(ctx context.Context, a Attempt, entries []entry) (access.Principal, error) {
 	if len(a.Key) > maxSecret || len(a.Secret) > maxSecret {
-		return entry{}, ErrWrongSecret
+		return access.Principal{}, ErrWrongSecret
 	}
-	e, known := k.find(a.Key)
-	switch {
-	case !known:
-		return entry{}, ErrWrongSecret
-	case e.slow:
-		return k.checkSlowly(ctx, a)
-	case !e.matches(a.Secret):
-		return entry{hash: e.hash}, ErrWrongSecret
+	for _, e := range entries {
+		if e.slow { // a rotation stores a fast hash, so a slow one is the last entry
+			return k.checkSlowly(ctx, a, e)
+		}
+		if e.matches(a.Secret) {
+			return e.Principal, nil
+		}
 	}
-	return e, nil
+	return access.Principal{}, ErrWrongSecret
 }
 
 // checkSlowly is check for a slow password hash, which takes tens of milliseconds.
-func (k *Keyring) checkSlowly(ctx context.Context, a Attempt) (entry, error) {
+func (k *Keyring) checkSlowly(ctx context.Context, a Attempt, e entry) (access.Principal, error) {
 	select {
 	case k.hashing <- struct{}{}:
 		defer func() { <-k.hashing }()
 	case <-ctx.Done():
-		return entry{}, ctx.Err()
+		return access.Principal{}, ctx.Err()
 	}
-	// The limit and the key may have changed while this request waited.
+	// The limit may have been reached while this request waited.
 	if err := k.mayGuess(a); err != nil {
-		return entry{}, err
-	}
-	e, known := k.find(a.Key)
-	if !known {
-		return entry{}, ErrWrongSecret
+		return access.Principal{}, err
 	}
 	mac := k.mac(a.Key, a.Secret, e.stored)
 	if !k.isVerified(a.Key, mac) && !e.matches(a.Secret) {
-		return entry{hash: e.hash}, ErrWrongSecret
+		return access.Principal{}, ErrWrongSecret
 	}
-	if now, _ := k.find(a.Key); now.stored != e.stored {
-		return entry{hash: e.hash}, ErrWrongSecret // revoked or changed in the meantime
+	if !k.StillValid(e.Principal) { // it was revoked or changed in the meantime
+		return access.Principal{}, ErrWrongSecret
 	}
 	k.setVerified(a.Key, mac)
-	return e, nil
+	return e.Principal, nil
 }
 
 func (k *Keyring) mac(key, secret, stored string) (sum [sha256.Size]byte) {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // Writer changes the replicated state; see peer.Client.
@@ -102,5 +104,30 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 	} else if logVersion < state.LogVersionHosts && (slices.Contains(fields, access.FieldHosts) || usesHosts(&key.Ceilings)) {
 		return state.ErrLogVersionPending("the quota " + access.FieldHosts)
 	}
+	if slices.Contains(fields, access.FieldExpiry) && k.cfg.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
+		return state.ErrLogVersionPending("a key that expires")
+	}
 	return k.cfg.State.Change(ctx, state.UpdateKey{Key: key, Fields: fields}, "change key "+key.ID)
+}
+
+// RecordExpiries records in the state when keys and former secrets have expired, until ctx ends or the log fails. Only
+// the leader runs it. Each node refuses them by its own clock, and the record keeps a restart with a wrong clock from
+// reviving them.
+func (k *Keys) RecordExpiries(ctx context.Context) error {
+	for {
+		sn, now := k.cfg.State.Snapshot(), time.Now()
+		next, expires := sn.NextKeyExpiry()
+		var err error
+		switch {
+		case !expires:
+			err = wait.Signal(ctx, sn.WatchKeys())
+		case now.Before(next):
+			err = wait.Either(ctx, pauseUntil(next, now), sn.WatchKeys(), nil)
+		default:
+			err = k.cfg.State.Change(ctx, state.ExpireKeys{}, "record that keys have expired")
+		}
+		if err != nil {
+			return err
+		}
+	}
 }

@@ -32,6 +32,11 @@ func (o Operator) Authenticate(context.Context, Attempt) (access.Principal, erro
 // Holder implements Authenticator. Nobody can sign in to the dashboard here.
 func (Operator) Holder(string) (who access.Principal, stamp string, ok bool) { return who, "", false }
 
+// FormerHolder implements Authenticator.
+func (o Operator) FormerHolder(key string) (who access.Principal, stamp string, ok bool) {
+	return o.Holder(key)
+}
+
 // StillValid implements Authenticator.
 func (Operator) StillValid(access.Principal) bool { return true }
 

@@ -3,6 +3,7 @@ package auth
 import (
 	"crypto/hmac"
 	"encoding/base64"
+	"iter"
 	"strconv"
 	"strings"
 
@@ -11,7 +12,8 @@ import (
 
 // Signer issues and checks the tokens that stand in for an API key: sessions of the dashboard, links to ports, and E2B's
 // access tokens and upload URLs. A token is the name of its key in base64, a dot, and the text of a Grant. It needs no stored
-// state, and is valid on every control node until the key is revoked or its secret changes. The methods may be called concurrently.
+// state, and is valid on every control node until the key is revoked or expires, or the secret with which it was requested ends.
+// The methods may be called concurrently.
 type Signer struct {
 	Keys Authenticator
 	MAC  MAC
@@ -24,29 +26,60 @@ type MAC = func([]byte) []byte
 // of token and all that the token allows. Its bytes must never change, because the tokens of earlier releases stay valid.
 type Grant func(mac MAC, key, stamp string) string
 
-// Issue returns a token for an authenticated caller. It returns ErrWrongSecret if the caller's key has changed since it was
-// checked, because an old secret would otherwise get a token that lasts as long as the new one.
+// Issue returns a token that ends with the secret that an authenticated caller has used. It returns ErrWrongSecret if
+// that secret is no longer valid.
 func (s Signer) Issue(caller access.Principal, grant Grant) (string, error) {
-	token, _, ok := s.Expected(caller.Key, grant)
-	if !ok || !s.Keys.StillValid(caller) {
-		return "", ErrWrongSecret
+	for token, who := range s.Expected(caller.Key, grant) {
+		if who.Proof == caller.Proof && s.Keys.StillValid(caller) {
+			return token, nil
+		}
 	}
-	return token, nil
+	return "", ErrWrongSecret
 }
 
 // Check returns for whom a token was issued. ok is false if the token has another grant, or its key is no longer valid.
 func (s Signer) Check(token string, grant Grant) (who access.Principal, ok bool) {
-	want, who, ok := s.Expected(KeyOf(token), grant)
-	if !hmac.Equal([]byte(token), []byte(want)) || !ok {
-		return access.Principal{}, false
+	for want, who := range s.Expected(KeyOf(token), grant) {
+		if hmac.Equal([]byte(token), []byte(want)) {
+			return who, true
+		}
 	}
-	return who, true
+	return access.Principal{}, false
 }
 
-// Expected returns the token that a key has now. It is only for comparisons; use Issue for a token that is sent to a caller.
-func (s Signer) Expected(key string, grant Grant) (token string, who access.Principal, valid bool) {
-	who, stamp, valid := s.Keys.Holder(key)
-	return base64.RawURLEncoding.EncodeToString([]byte(key)) + "." + grant(s.MAC, key, stamp), who, valid
+// Expected yields a token for each valid secret of a key. It is only for comparisons; use Issue for a token that is
+// sent to a caller.
+func (s Signer) Expected(key string, grant Grant) iter.Seq2[string, access.Principal] {
+	return func(yield func(string, access.Principal) bool) {
+		for stamp, who := range Holders(s.Keys, key) {
+			if !yield(base64.RawURLEncoding.EncodeToString([]byte(key))+"."+grant(s.MAC, key, stamp), who) {
+				return
+			}
+		}
+	}
+}
+
+// Holders yields the stamp and the principal of each valid secret of a key, the present one first.
+func Holders(keys Authenticator, key string) iter.Seq2[string, access.Principal] {
+	return func(yield func(string, access.Principal) bool) {
+		if who, stamp, ok := keys.Holder(key); !ok || !yield(stamp, who) {
+			return
+		}
+		if who, stamp, ok := keys.FormerHolder(key); ok {
+			yield(stamp, who)
+		}
+	}
+}
+
+// CreatorOf returns who has made a join token or a link to the dashboard. ok is false if the secret with which it was
+// made is no longer valid.
+func CreatorOf(keys Authenticator, t *access.Token) (_ access.Principal, ok bool) {
+	for _, who := range Holders(keys, t.CreatedBy) {
+		if t.Proof == [32]byte{} || t.Proof == who.Proof {
+			return who, true
+		}
+	}
+	return access.Principal{}, false
 }
 
 // KeyOf returns the key that an unchecked token names, or "" if the text does not look like a token.

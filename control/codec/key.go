@@ -21,8 +21,14 @@ const (
 	maxStored = 1 << 60
 )
 
+// KeyRequest is a new key, or the new values of a key. Its expiry is still relative.
+type KeyRequest struct {
+	access.Key
+	Life time.Duration // 0: the request names none
+}
+
 // ParseKey parses the body of POST /v2/keys.
-func ParseKey(body []byte) (k access.Key, err error) {
+func ParseKey(body []byte) (k KeyRequest, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		k = keyFields(o)
 		k.Name = o.Text("name")
@@ -46,16 +52,33 @@ func ParseKey(body []byte) (k access.Key, err error) {
 }
 
 // RenderKey returns a key as the API shows it, without its secret.
-func RenderKey(k *access.Key) api.Key {
-	return api.Key{ID: k.ID, Name: k.Name, Role: string(k.Role), Team: k.Team,
+func RenderKey(k *access.Key, now time.Time) api.Key {
+	v := api.Key{ID: k.ID, Name: k.Name, Role: string(k.Role), Team: k.Team,
 		Rate: renderLimit(k.Limits.Rate), Concurrency: renderLimit(k.Limits.Concurrency), Quota: renderLimit(k.Limits.Quota),
-		Ceilings: renderCeilings(&k.Ceilings), CreatedAt: k.CreatedAt, CreatedBy: k.CreatedBy, RevokedAt: k.RevokedAt, RevokedBy: k.RevokedBy}
+		Ceilings: renderCeilings(&k.Ceilings), CreatedAt: k.CreatedAt, CreatedBy: k.CreatedBy, RevokedAt: k.RevokedAt, RevokedBy: k.RevokedBy,
+		ExpiresAt: k.ExpiresAt, Expired: k.ExpiredAt(now), RotatedAt: k.RotatedAt, RotatedBy: k.RotatedBy}
+	if now.Before(k.FormerUntil) {
+		v.OverlapUntil = k.FormerUntil
+	}
+	if !k.LastUsed.IsZero() {
+		v.LastUsed = k.LastUsed.UTC().Format(time.DateOnly)
+	}
+	return v
+}
+
+// ParseKeyRotation parses the body of POST /v2/keys/{id}/rotate, which may be empty, and returns the overlap.
+func ParseKeyRotation(body []byte) (overlap time.Duration, err error) {
+	if len(body) == 0 {
+		return 0, nil
+	}
+	err = strictjson.Parse(body, func(o *strictjson.Fields) { overlap = o.Duration("overlap", 0, access.MaxOverlap) })
+	return overlap, err
 }
 
 // ParseKeyChange parses the body of PATCH /v2/keys/{id}, and also returns the names of the
 // fields to change. The body is a JSON merge patch (RFC 7396): a field that is absent stays
 // as it is, and null restores its default.
-func ParseKeyChange(body []byte) (k access.Key, fields []string, err error) {
+func ParseKeyChange(body []byte) (k KeyRequest, fields []string, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		for _, name := range []string{"id", "name", "role", "team"} {
 			if v := o.Take(name); v != nil {
@@ -74,8 +97,8 @@ func ParseKeyChange(body []byte) (k access.Key, fields []string, err error) {
 }
 
 // keyFields reads the members of a key that can be changed later.
-func keyFields(o *strictjson.Fields) access.Key {
-	var k access.Key
+func keyFields(o *strictjson.Fields) KeyRequest {
+	k := KeyRequest{Life: o.Duration(access.FieldExpiry, time.Second, access.MaxLife)}
 	k.Limits = access.Limits{Rate: keyLimit(o, access.FieldRate), Concurrency: keyLimit(o, access.FieldConcurrency), Quota: keyLimit(o, access.FieldQuota)}
 	running, _ := o.Count(access.FieldRunning, 0, access.MaxLimit)
 	weight, _ := o.Count(access.FieldWeight, 0, access.MaxWeight)

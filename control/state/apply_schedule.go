@@ -153,6 +153,9 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 		r.Reason, r.Refused = refusalOfRun(err), true
 		return err
 	}
+	if c.logVersion >= LogVersionKeyLifetimes { // a key that only runs a schedule must not look unused
+		NoteKeyUse{IDs: []string{cmd.Template.Submitter()}}.apply(c)
+	}
 	b := c.batches.change(asked.ID())
 	b.InputOf, b.Pieces = s.Input.ID(), s.Input.Pieces
 	if r.Batch, s.StartedSeq = b.ID(), b.Template.Seq; b.Finished() {

@@ -103,12 +103,20 @@ type KeyDependents struct {
 	Schedules []string    `json:"schedules,omitempty"` // that run with the key
 	// Keys are those that the key has created or rotated, directly or through other keys, and that are not revoked.
 	// The key's holder may know their secrets.
-	Keys       []Key    `json:"keys,omitempty"`
-	Secrets    []string `json:"secrets,omitempty"`     // that its tasks could read, or that it has stored
-	Logins     []string `json:"logins,omitempty"`      // the registries for which it has stored credentials
-	JoinTokens int      `json:"join_tokens,omitempty"` // open ones, which end with the key
+	Keys       []DependentKey `json:"keys,omitempty"`
+	Secrets    []string       `json:"secrets,omitempty"`     // that its tasks could read, or that it has stored
+	Logins     []string       `json:"logins,omitempty"`      // the registries for which it has stored credentials
+	JoinTokens int            `json:"join_tokens,omitempty"` // open ones, which end with the key
 	// Unreachable is nil if the key owns nothing, or if another valid key of its team can run tasks.
 	Unreachable *Unreachable `json:"unreachable,omitempty"`
+}
+
+// DependentKey names a key in KeyDependents. The fields are those of Key.
+type DependentKey struct {
+	ID   string `json:"id"`
+	Name string `json:"name,omitempty"`
+	Role string `json:"role"`
+	Team string `json:"team,omitempty"`
 }
 
 // Unreachable lists what no other key can use. A new key of the same team could, but for a key without a team the

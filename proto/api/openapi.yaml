@@ -2716,10 +2716,27 @@ paths:
         '503': {$ref: '#/components/responses/Later'}
   /v2/keys/{id}:
     parameters: [{name: id, in: path, required: true, description: The id of the key., schema: {type: string}}]
+    get:
+      tags: [service]
+      operationId: getKey
+      summary: Get an API key
+      description: |
+        A key without the role `admin` can get only itself, by its id or its name.
+      responses:
+        '200':
+          description: The API key, without its secret
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Key'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {description: 'The caller may not see this key (`forbidden`).', x-role: read, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '404': {$ref: '#/components/responses/NoKey'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
     patch:
       tags: [service]
       operationId: updateKey
-      summary: Change the limits of a key
+      summary: Change the expiry and the limits of a key
       description: |
         Requires the role `admin`. The body is a JSON merge patch (RFC 7396). Fields that are absent keep their values,
         and `null` restores a field's default. Running tasks continue. If the key is in a team, the quotas and the
@@ -2772,6 +2789,59 @@ paths:
         '408': {$ref: '#/components/responses/TooSlow'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/keys/{id}/rotate:
+    parameters: [{name: id, in: path, required: true, description: The id of the key., schema: {type: string}}]
+    post:
+      tags: [service]
+      operationId: rotateKey
+      summary: Give an API key a new secret
+      description: |
+        The key keeps its id, its expiry and all that it owns. Only this response has the new secret. The old secret
+        ends at once or after `overlap`, together with the sessions, links and tokens that were made with it. A secret
+        from an earlier rotation ends at once. An admin can rotate every key. A key with the role `run` or `operate`
+        can rotate only itself, by its id or its name. No key can rotate itself with its old secret.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/KeyRotation'}
+            examples:
+              overlap:
+                value: {overlap: 1h}
+      responses:
+        '200':
+          description: 'The API key, with its new secret'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Key'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {description: 'The caller may not rotate this key, or has used its old secret (`forbidden`).', x-role: run, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '404': {$ref: '#/components/responses/NoKey'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The key is revoked (`stale`), or the cluster''s upgrade is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/keys/{id}/dependents:
+    parameters: [{name: id, in: path, required: true, description: The id of the key., schema: {type: string}}]
+    get:
+      tags: [service]
+      operationId: getKeyDependents
+      summary: List what depends on an API key
+      description: |
+        Lists what needs attention if the key is revoked, and changes nothing. Requires the role `admin`.
+      responses:
+        '200':
+          description: What depends on the key
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/KeyDependents'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/NoKey'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/join/tokens:
@@ -5052,6 +5122,7 @@ components:
         name: {type: string, maxLength: 128, description: A name for people}
         role: {$ref: '#/components/schemas/Role'}
         team: &team {type: string, maxLength: 63, pattern: '^[a-z0-9]([a-z0-9._-]*[a-z0-9])?$', description: 'The key''s team. All keys of a team see, cancel and read the same tasks. A key without a team has tasks of its own.'}
+        expires_in: {type: string, description: 'How long the key is valid, such as `90d`. The cluster''s setting `max_key_life` is the default and the maximum. Without both, the key never expires.'}
         rate: &rate {type: integer, minimum: 0, maximum: 1000000, description: 'How many requests per second the key may send to each control node. If the field is absent, the default applies. 0 means no limit.'}
         concurrency: &concurrency {type: integer, minimum: 0, maximum: 1000000, description: 'How many requests the key may have in progress at each control node'}
         quota: &quota {type: integer, minimum: 0, maximum: 1000000, description: 'How many tasks may wait for a node. The same number of tasks may also wait for a retry.'}
@@ -5073,6 +5144,7 @@ components:
       additionalProperties: false
       minProperties: 1
       properties:
+        expires_in: {type: [string, 'null'], description: 'How long the key is valid from now on, even if it has expired. With `null` it never expires, which the setting `max_key_life` forbids.'}
         rate: {type: [integer, 'null'], description: 'How many requests per second the key may send to each control node. `null` restores the default, and 0 means no limit.'}
         concurrency: {type: [integer, 'null'], description: 'How many requests the key may have in progress at each control node. `null` restores the default, and 0 means no limit.'}
         quota: {type: [integer, 'null'], description: 'How many tasks may wait for a node. `null` restores the default, and 0 means no limit.'}
@@ -5100,7 +5172,7 @@ components:
         name: {type: string, description: 'A name for people. The field is absent if the key has no name.'}
         role: {$ref: '#/components/schemas/Role'}
         team: *team
-        secret: {type: string, description: The key's secret. Only the response to the request that created the key has this field.}
+        secret: {type: string, description: The key's secret. Only the response to the request that created or rotated the key has this field.}
         rate: *rate
         concurrency: *concurrency
         quota: *quota
@@ -5120,15 +5192,58 @@ components:
         created_by: {type: string, description: 'The API key that created this key'}
         revoked_at: {type: string, format: date-time, description: 'When the key was revoked. The field is absent while the key is valid.'}
         revoked_by: {type: string, description: 'The API key that revoked this key'}
-        stopped:
+        expires_at: {type: string, format: date-time, description: 'When the key expires. The field is absent if it never does.'}
+        expired: {type: boolean, description: 'The key has expired, and works again only if an admin extends it.'}
+        last_used: {type: string, format: date, description: 'The last day (UTC) on which the key made a request or ran a schedule. The field is absent if no use is known.'}
+        rotated_at: {type: string, format: date-time, description: When the key last got a new secret}
+        rotated_by: {type: string, description: The API key that last rotated this key}
+        overlap_until: {type: string, format: date-time, description: 'When the old secret ends. The field is absent if it has ended.'}
+        stopped: {$ref: '#/components/schemas/KeyWork', description: 'How much of the key''s work was unfinished just before the key was revoked. Only the response to a revocation with `stop` has this field.'}
+        dependents: {$ref: '#/components/schemas/KeyDependents', description: 'What depended on the key. Only the response to a revocation has this field.'}
+    KeyWork:
+      type: object
+      additionalProperties: false
+      required: [tasks, batches, webhooks]
+      properties:
+        tasks: {type: integer, description: 'The number of unfinished tasks, without the items of batches'}
+        batches: {type: integer, description: The number of batches with unfinished items}
+        webhooks: {type: integer, description: The number of webhook calls that their receivers have not accepted yet}
+    KeyRotation:
+      type: object
+      additionalProperties: false
+      properties:
+        overlap: {type: string, description: 'How long the old secret stays valid, such as `1h`, and at most `30d`. By default it ends at once.'}
+    KeyDependents:
+      type: object
+      additionalProperties: false
+      required: [work]
+      properties:
+        work: {$ref: '#/components/schemas/KeyWork', description: The unfinished work that the key has submitted}
+        schedules: {type: array, items: {type: string}, description: The names of the schedules that run with the key}
+        keys:
+          type: array
+          description: 'The keys that this key has created or was the last to rotate, directly or through other keys. Revoked keys are left out.'
+          items:
+            type: object
+            additionalProperties: false
+            required: [id, role]
+            properties:
+              id: {type: string, description: The id of the key}
+              name: {type: string, description: A name for people}
+              role: {$ref: '#/components/schemas/Role'}
+              team: *team
+        secrets: {type: array, items: {type: string}, description: 'The names of the secrets that the key''s tasks could read, or that the key has stored'}
+        logins: {type: array, items: {type: string}, description: The registries for which the key has stored credentials}
+        join_tokens: {type: integer, description: How many open join tokens end with the key}
+        unreachable:
           type: object
-          description: How much of the key's work was unfinished just before the key was revoked. Only the response to a revocation with `stop` has this field.
+          description: 'What no other valid key can use. A new key of the same team could use it. For a key without a team, the loss is permanent.'
           additionalProperties: false
-          required: [tasks, batches, webhooks]
           properties:
-            tasks: {type: integer, description: 'The number of unfinished tasks, without the items of batches'}
-            batches: {type: integer, description: The number of batches that had unfinished items}
-            webhooks: {type: integer, description: The number of webhook calls that their receivers had not accepted yet}
+            secrets: {type: array, items: {type: string}, description: The names of secrets}
+            images: {type: array, items: {type: string}, description: The names of stored images}
+            sandboxes: {type: array, items: {type: string}, description: The ids of paused and running sandboxes}
+            schedules: {type: array, items: {type: string}, description: The names of schedules}
     RemovedTask:
       type: object
       additionalProperties: false

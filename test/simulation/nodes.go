@@ -437,6 +437,10 @@ func (anyone) Authenticate(context.Context, auth.Attempt) (access.Principal, err
 	return access.Principal{}, auth.ErrWrongSecret
 }
 
+func (anyone) FormerHolder(string) (access.Principal, string, bool) {
+	return access.Principal{}, "", false
+}
+
 func (anyone) Behind() bool { return false }
 
 func (anyone) StillValid(access.Principal) bool { return true }

@@ -22,6 +22,7 @@ const (
 	wordNone    = "none"    // no limit, or an empty list
 	wordAny     = "any"     // everything is allowed
 	wordDefault = "default" // the setting of the control nodes
+	wordNever   = "never"   // no expiry
 )
 
 // keyFlag is a flag that sets one JSON member in the change of a key.
@@ -152,6 +153,26 @@ func longest(text string) (any, error) {
 	return api.Duration(d), err
 }
 
+// life parses a value of --expires. Unlike other durations it needs a unit, because 90 hardly means seconds here.
+func life(text string) (any, error) {
+	d, err := api.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return nil, errors.New("want a duration with a unit, such as 12h or 90d")
+	}
+	return api.Duration(d), nil
+}
+
+func lifeOrNever(text string) (any, error) {
+	if text == wordNever || text == wordNone {
+		return nil, nil
+	}
+	d, err := life(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w, or %s", err, wordNever)
+	}
+	return d, nil
+}
+
 func listed(text string) (any, error) {
 	if text == wordAny {
 		return nil, nil
@@ -217,8 +238,11 @@ func byKeyFlags(err error) error {
 		if name == "" {
 			return err
 		}
-		if name == "max_cpu" {
+		switch name {
+		case access.FieldCPU:
 			name = "max_cpus"
+		case access.FieldExpiry:
+			name = "expires"
 		}
 		if cli.IsUnknownMember(f) {
 			f.Detail = "needs a newer cluster, so upgrade that first"

@@ -18,22 +18,25 @@ import (
 
 // Command is `ecsctl keys`.
 func Command(e *cli.Env) *cobra.Command {
-	return cli.Group("keys", "Create, change, list and revoke API keys of the cluster (requires an admin key)", keysCreate(e), keysUpdate(e), keysList(e), keysShow(e), keysRevoke(e))
+	return cli.Group("keys", "Manage API keys (requires an admin key, except to show or rotate your own)",
+		keysCreate(e), keysUpdate(e), keysList(e), keysShow(e), keysRotate(e), keysRevoke(e))
 }
 
 func keysCreate(e *cli.Env) *cobra.Command {
 	var r api.KeyRequest
 	var rate, concurrency, quota int
 	c := &cobra.Command{Use: "create", Short: "Create a key and print key:secret; the secret is not shown again", Args: cli.NoArgs,
-		Example: "  ecsctl keys create --name ci --quota 1000\n  ecsctl keys create --team crawlers --max-running 20 --networks none"}
+		Example: "  ecsctl keys create --name ci --quota 1000 --expires 90d\n  ecsctl keys create --team crawlers --max-running 20 --networks none"}
 	flags := c.Flags()
-	flags.StringVar(&r.Role, "role", api.RoleRun, "`ROLE` of the key: run (its own tasks), operate (also all tasks and nodes), admin (also keys and the cluster), backup (only to save the state of the cluster)")
+	flags.StringVar(&r.Role, "role", api.RoleRun, "`ROLE` of the key: read (sees the work of its team), run (its own tasks), operate (also all tasks and nodes), admin (also keys and the cluster), backup (only to save the state of the cluster)")
 	flags.StringVar(&r.Name, "name", "", "`NAME` that describes the key in lists")
 	flags.StringVar(&r.Team, "team", "", "`NAME` of a team, whose keys see, cancel and read the same tasks (default: the key has tasks of its own)")
 	flags.IntVar(&rate, "rate", 0, "`N` requests per second at each control node; 0: no limit (default: set by the control nodes)")
 	flags.IntVar(&concurrency, "concurrency", 0, "`N` concurrent requests at each control node; 0: no limit (default: set by the control nodes)")
 	flags.IntVar(&quota, "quota", 0, "`N` tasks that may wait for a node (the queue quota); 0: no limit (default: set by the control nodes)")
 	ceilings := ceilingFlags(flags)
+	ceilings.flag(flags, "expires", access.FieldExpiry,
+		"`DURATION` after which the key expires, such as 90d (default: the cluster's max_key_life, or never)", life)
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("team") && r.Team == "" {
 			return cli.Usagef("--team needs the name of a team")
@@ -60,8 +63,26 @@ func keysCreate(e *cli.Env) *cobra.Command {
 	}, func(k *api.Key) error {
 		fmt.Fprintf(e.Stdout, "%s:%s\n", k.ID, k.Secret)
 		e.Say("the secret is not shown again: the cluster stores only its hash")
+		sayExpiry(e, k)
 		return nil
 	})
+}
+
+// sayExpiry tells when a key expires, if it does.
+func sayExpiry(e *cli.Env, k *api.Key) {
+	if k.Expired {
+		e.Say("the key has expired, and works only after: ecsctl keys update %s --expires DURATION", cli.Cell(k.ID))
+	} else if !k.ExpiresAt.IsZero() {
+		e.Say("the key expires at %s", deadlineText(k.ExpiresAt, time.Now()))
+	}
+}
+
+// deadlineText formats a time that usually lies in the future.
+func deadlineText(t, now time.Time) string {
+	if !t.After(now) {
+		return cli.When(t, now)
+	}
+	return t.Local().Format("2006-01-02 15:04:05 MST") + " (in " + cli.Span(t.Sub(now)) + ")"
 }
 
 func keysList(e *cli.Env) *cobra.Command {
@@ -76,11 +97,25 @@ func keysList(e *cli.Env) *cobra.Command {
 }
 
 func keyTable(keys []api.Key, now time.Time) *cli.Table {
-	t := cli.NewTable("KEY", "NAME", "TEAM", "ROLE", "RATE", "CONCURRENCY", "QUOTA", "CEILINGS", "AGE", "REVOKED")
+	t := cli.NewTable("KEY", "NAME", "TEAM", "ROLE", "RATE", "CONCURRENCY", "QUOTA", "CEILINGS", "AGE", "REVOKED",
+		"EXPIRES", "USED")
 	for _, k := range keys {
-		t.Add(k.ID, k.Name, cmp.Or(k.Team, "-"), k.Role, limitText(k.Rate), limitText(k.Concurrency), limitText(k.Quota), ceilingText(k.Ceilings), cli.Age(k.CreatedAt, now), cli.Age(k.RevokedAt, now))
+		t.Add(k.ID, k.Name, cmp.Or(k.Team, "-"), k.Role, limitText(k.Rate), limitText(k.Concurrency), limitText(k.Quota), ceilingText(k.Ceilings), cli.Age(k.CreatedAt, now), cli.Age(k.RevokedAt, now),
+			expiryCell(&k, now), k.LastUsed)
 	}
 	return t
+}
+
+func expiryCell(k *api.Key, now time.Time) string {
+	switch {
+	case !k.RevokedAt.IsZero():
+		return ""
+	case k.Expired:
+		return "expired"
+	case k.ExpiresAt.IsZero():
+		return wordNever
+	}
+	return cli.Span(k.ExpiresAt.Sub(now))
 }
 
 func limitText(n *int) string {
@@ -91,41 +126,6 @@ func limitText(n *int) string {
 		return "none"
 	}
 	return strconv.Itoa(*n)
-}
-
-func keysRevoke(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "revoke KEY", Short: "Revoke a key by its id or name, at once and permanently", Args: cli.ExactlyOne("a key"),
-		Example: "  ecsctl keys revoke crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"}
-	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, and drop their webhooks; those of its team's other keys continue")
-	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
-		revoke := client.RevokeKey
-		if *stop {
-			revoke = client.RevokeKeyAndStop
-		}
-		if _, team := access.TeamOf(args[0]); team {
-			return nil, cli.Usagef("%s is a team: name one key (%s)", args[0], cli.ListsKeys)
-		}
-		k, err := findKey(ctx, client, args[0])
-		if err != nil {
-			return nil, err
-		}
-		if k, err = revoke(ctx, k.ID); err != nil {
-			return nil, fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
-		}
-		// An error is no reason to hide that the key is revoked, and earlier releases have no schedules.
-		if left, err := client.Schedules(ctx, api.ScheduleListOptions{Owner: k.ID, Limit: 1}); err == nil && len(left.Schedules) > 0 {
-			e.Say("warning: the key's schedules start no more runs until another key stores them again; see: ecsctl schedules ls --owner %s", cli.Cell(k.ID))
-		}
-		return k, nil
-	}, func(k *api.Key) error {
-		if s := k.Stopped; s != nil {
-			fmt.Fprintf(e.Stdout, "%s revoked, and its work is stopped (tasks: %d, batches: %d, waiting webhooks: %d)\n", cli.Cell(k.ID), s.Tasks, s.Batches, s.Webhooks)
-			return nil
-		}
-		fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %[1]s)\n", cli.Cell(k.ID))
-		e.Say("to end its tasks, batches and webhooks, run: ecsctl keys revoke --stop %s", cli.Cell(k.ID)) // a new key may get the name
-		return nil
-	})
 }
 
 // Creds is `ecsctl creds`.

@@ -1,7 +1,9 @@
 package keys
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,14 +17,17 @@ import (
 )
 
 func keysUpdate(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "update KEY", Short: "Change the limits and quotas of a key; running tasks continue", Args: cli.ExactlyOne("a key"),
-		Long: "Change the limits and quotas of a key. KEY is its id, its name, or team:NAME for the quotas of a\nteam, which all its keys share. Running tasks continue.",
+	c := &cobra.Command{Use: "update KEY", Short: "Change the expiry, limits and quotas of a key; running tasks continue", Args: cli.ExactlyOne("a key"),
+		Long: "Change the expiry, limits and quotas of a key. KEY is its id, its name, or team:NAME for the quotas\nof a team, which all its keys share. Running tasks continue.",
 		Example: "  ecsctl keys update crawler --max-running 20 --max-cpus 8 --max-memory 16GiB --max-run 1h\n" +
 			"  ecsctl keys update team:ci --networks none --registries 127.0.0.1:5000 --capabilities none --weight 2\n" +
 			"  ecsctl keys update agent --hosts 'packages.example.com,*.example.org,github.com:22'\n" +
-			"  ecsctl keys update crawler --max-running none --registries any --rate default"}
+			"  ecsctl keys update crawler --max-running none --registries any --rate default\n" +
+			"  ecsctl keys update crawler --expires 90d"}
 	change := ceilingFlags(c.Flags())
 	change.limitFlags(c.Flags())
+	change.flag(c.Flags(), "expires", access.FieldExpiry,
+		"`DURATION` from now after which the key expires, even if it has expired before; never: no expiry", lifeOrNever)
 	c.PreRunE = func(_ *cobra.Command, _ []string) error {
 		if len(change) == 0 {
 			return cli.Usagef("nothing to change: name at least one limit, such as --max-running 20")
@@ -35,6 +40,9 @@ func keysUpdate(e *cli.Env) *cobra.Command {
 			return nil, err
 		}
 		if _, team := access.TeamOf(args[0]); team {
+			if _, given := change[access.FieldExpiry]; given {
+				return nil, cli.Usagef("--expires applies to one key, not to a team: name the key")
+			}
 			for _, name := range []string{access.FieldRate, access.FieldConcurrency, access.FieldQuota} {
 				if _, given := change[name]; given {
 					return nil, cli.Usagef("--%s is a limit of one key, not of a team: name the key", name)
@@ -52,8 +60,29 @@ func keysShow(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "show KEY", Aliases: []string{"inspect"}, Short: "Show a key with its limits and quotas", Args: cli.ExactlyOne("a key"),
 		Example: "  ecsctl keys show crawler\n  ecsctl keys show team:ci"}
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
-		return findKey(ctx, client, args[0])
+		return findKeyOrOwn(ctx, client, args[0])
 	}, func(k *api.Key) error { return showKey(e, k) })
+}
+
+// findKeyOrOwn is like findKey, but also lets a key that may not list keys find itself.
+func findKeyOrOwn(ctx context.Context, client *api.Client, ref string) (*api.Key, error) {
+	k, err := findKey(ctx, client, ref)
+	if !errors.Is(err, &api.Problem{Code: api.CodeForbidden}) {
+		return k, err
+	}
+	own, ownErr := client.Key(ctx, ref)
+	if errors.Is(ownErr, &api.Problem{Code: api.CodeNotAllowed}) { // release 1.4.0 lacks the route
+		return nil, err
+	}
+	return own, ownErr
+}
+
+// refuseTeam refuses the name of a team where a command needs one key.
+func refuseTeam(_ *cobra.Command, args []string) error {
+	if _, team := access.TeamOf(args[0]); team {
+		return cli.Usagef("%s is a team: name one key (%s)", args[0], cli.ListsKeys)
+	}
+	return nil
 }
 
 // findKey finds a key by its id, by its name or by its team.
@@ -103,6 +132,15 @@ func showKey(e *cli.Env, k *api.Key) error {
 	}
 	s.Line("Created", cli.When(k.CreatedAt, now))
 	s.Line("Created by", k.CreatedBy)
+	s.Line("Last used", k.LastUsed)
+	if k.Expired {
+		s.Line("Expired", cli.When(k.ExpiresAt, now))
+	} else if k.RevokedAt.IsZero() {
+		s.Line("Expires", cmp.Or(deadlineText(k.ExpiresAt, now), wordNever))
+	}
+	s.Line("Rotated", cli.When(k.RotatedAt, now))
+	s.Line("Rotated by", k.RotatedBy)
+	s.Line("Old secret ends", deadlineText(k.OverlapUntil, now))
 	if !k.RevokedAt.IsZero() {
 		s.Line("Revoked", cli.When(k.RevokedAt, now))
 		s.Line("Revoked by", k.RevokedBy)

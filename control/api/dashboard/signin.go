@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"ecs/control/api/dashboard/session"
+	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/proto/api"
 )
@@ -36,7 +38,7 @@ func signInPage(t *request) error {
 		t.redirect(s.Next)
 		return nil
 	case session.Sent(t.r):
-		s.Note = "The session has ended: it is older than 12 hours, or the key was revoked. Sign in again."
+		s.Note = "The session has ended: it is older than 12 hours, or the key was revoked, rotated or has expired. Sign in again."
 	case t.r.URL.Query().Has("out"):
 		s.Note = "You are signed out."
 	}
@@ -84,6 +86,7 @@ func submitSignIn(t *request) (err error) {
 	switch {
 	case link != "" && p.Code == api.CodeUnauthorized:
 		s.Fault += " Run “ecsctl dashboard” again for a new one."
+	case errors.As(err, new(*auth.ExpiredError)): // its text has the remedy
 	case p.Code == api.CodeUnauthorized:
 		s.Fault = "Key and secret do not belong together, or the key was revoked. Check whether the secret is complete. It was shown only once, when the key was created."
 	case p.RetryAfter > 0:

@@ -23,7 +23,7 @@ import (
 // Authority creates join tokens, admits new nodes and revokes their certificates; see ca.Authority. Errors
 // that a caller can act on are *task.Error.
 type Authority interface {
-	MakeToken(ctx context.Context, r api.TokenRequest, by string) (api.JoinToken, time.Time, error)
+	MakeToken(ctx context.Context, r api.TokenRequest, by access.Principal) (api.JoinToken, time.Time, error)
 	Withdraw(ctx context.Context, t *access.Token, by string) error
 	Vouched(t *access.Token) bool
 	Admit(ctx context.Context, r ca.Admission) (ca.Admitted, error)

@@ -22,7 +22,7 @@ func (h *Resource) createToken(w http.ResponseWriter, r *route.Request) error {
 	}
 	r.Details = []slog.Attr{slog.String("role", req.Role)}
 	by := r.Caller.Key
-	token, ends, err := h.Authority.MakeToken(r.Context(), req, by)
+	token, ends, err := h.Authority.MakeToken(r.Context(), req, r.Caller)
 	if err != nil {
 		return err
 	}

@@ -1,20 +1,28 @@
-// Package keys serves the routes that create, list, change and revoke API keys.
+// Package keys serves the routes that create, list, change, rotate and revoke API keys.
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
+	"time"
 
 	"ecs/control/api/route"
+	"ecs/control/auth"
 	"ecs/control/codec"
+	"ecs/control/codec/strictjson"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
+
+// changeWithin limits a change that does not end with its request.
+const changeWithin = 30 * time.Second
 
 // Backend creates and changes API keys. Errors that a caller can act on are *task.Error.
 // Once a method has returned without an error, this node's state includes the change.
@@ -36,6 +44,9 @@ func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "GET", Path: "/v2/keys", Role: access.Admin, Handle: h.list},
 		{Method: "POST", Path: "/v2/keys", Role: access.Admin, Handle: h.create, Body: route.UpTo(api.MaxBodyV2)},
+		{Method: "GET", Path: "/v2/keys/:id", Role: access.Read, Handle: h.get},
+		{Method: "GET", Path: "/v2/keys/:id/dependents", Role: access.Admin, Handle: h.listDependents},
+		{Method: "POST", Path: "/v2/keys/:id/rotate", Role: access.Run, Handle: h.rotate, Body: route.UpTo(1 << 10)},
 		{Method: "PATCH", Path: "/v2/keys/:id", Role: access.Admin, Handle: h.update, Body: route.UpTo(api.MaxBodyV2)},
 		{Method: "DELETE", Path: "/v2/keys/:id", Role: access.Admin, Handle: h.revoke, Query: route.AnyQuery},
 	}
@@ -48,15 +59,67 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	}
 	list := api.KeyList{Keys: []api.Key{}}
 	for k := range h.State.Snapshot().Keys() {
-		list.Keys = append(list.Keys, codec.RenderKey(k))
+		list.Keys = append(list.Keys, codec.RenderKey(k, h.Now()))
 	}
 	return route.WriteJSON(w, http.StatusOK, list)
 }
 
+// find returns the current state of the key that a request names. Only admins find other keys than their own. A key may
+// name itself by its name, because it cannot list the keys.
+func (h *Resource) find(r *route.Request) (*access.Key, error) {
+	if err := h.State.Sync(r.Context()); err != nil {
+		return nil, err
+	}
+	sn, id := h.State.Snapshot(), r.PathValue("id")
+	if r.Caller.Role != access.Admin && id != r.Caller.Key {
+		own := sn.Key(r.Caller.Key)
+		if own == nil || own.Name != id {
+			const text = "the key has the role %s; naming another key than itself, %s, needs the role %s"
+			return nil, route.Refusal(api.CodeForbidden, fmt.Sprintf(text, r.Caller.Role, r.Caller.Key, access.Admin))
+		}
+		id = own.ID
+	}
+	if k := sn.Key(id); k != nil {
+		return k, nil
+	}
+	const text = "there is no such key; to change or revoke a key of an htpasswd file, edit its line on every control node"
+	return nil, route.Refusal(api.CodeNotFound, text)
+}
+
+// get serves GET /v2/keys/{id}.
+func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
+	k, err := h.find(r)
+	if err != nil {
+		return err
+	}
+	return route.WriteJSON(w, http.StatusOK, codec.RenderKey(k, h.Now()))
+}
+
+// expiryAfter returns when a key expires that is to live for a time from now. For a life of 0 it returns zero.
+func (h *Resource) expiryAfter(life time.Duration) (time.Time, error) {
+	if most := h.Policy().MaxKeyLife; most > 0 && (life == 0 || life > most) {
+		var faults strictjson.Faults
+		faults.Add("/"+access.FieldExpiry, "", "must be at most %s, which is the cluster's setting max_key_life",
+			api.Duration(most))
+		return time.Time{}, faults.Err()
+	}
+	if life == 0 {
+		return time.Time{}, nil
+	}
+	return h.Now().Add(life).UTC(), nil
+}
+
 // create serves POST /v2/keys. Only this answer contains the generated secret.
 func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
-	k, err := route.Parse(r, codec.ParseKey)
+	asked, err := route.Parse(r, codec.ParseKey)
 	if err != nil {
+		return err
+	}
+	if err := h.State.Sync(r.Context()); err != nil { // max_key_life may have just been set
+		return err
+	}
+	k := asked.Key
+	if k.ExpiresAt, err = h.expiryAfter(cmp.Or(asked.Life, h.Policy().MaxKeyLife)); err != nil {
 		return err
 	}
 	secret := route.RandomHex()
@@ -70,7 +133,7 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 		return fmt.Errorf("key %s is missing from the replicated state after it was created", k.ID)
 	}
 	h.Log.InfoContext(r.Context(), "key created", "key", k.ID, "role", k.Role, "by", k.CreatedBy)
-	answer := codec.RenderKey(made)
+	answer := codec.RenderKey(made, h.Now())
 	answer.Secret = secret
 	return route.WriteJSON(w, http.StatusCreated, answer)
 }
@@ -81,9 +144,15 @@ func (h *Resource) update(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	k, fields, err := codec.ParseKeyChange(body)
+	asked, fields, err := codec.ParseKeyChange(body)
 	if err != nil {
 		return err
+	}
+	k := asked.Key
+	if slices.Contains(fields, access.FieldExpiry) {
+		if k.ExpiresAt, err = h.expiryAfter(asked.Life); err != nil {
+			return err
+		}
 	}
 	k.ID = r.PathValue("id")
 	r.Details = []slog.Attr{slog.String("key", k.ID), slog.String("change", string(body))}
@@ -98,48 +167,80 @@ func (h *Resource) update(w http.ResponseWriter, r *route.Request) error {
 		return route.Refusal(api.CodeNotFound, "there is no such key")
 	}
 	h.Log.InfoContext(r.Context(), "key changed", "key", k.ID, "fields", fields, "by", r.Caller.Key)
-	return route.WriteJSON(w, http.StatusOK, codec.RenderKey(changed))
+	return route.WriteJSON(w, http.StatusOK, codec.RenderKey(changed, h.Now()))
+}
+
+// rotate serves POST /v2/keys/{id}/rotate. Only this answer contains the new secret.
+func (h *Resource) rotate(w http.ResponseWriter, r *route.Request) error {
+	overlap, err := route.Parse(r, codec.ParseKeyRotation)
+	if err != nil {
+		return err
+	}
+	k, err := h.find(r)
+	if err != nil {
+		return err
+	}
+	if h.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
+		return state.ErrLogVersionPending("rotating a key")
+	}
+	r.Details = []slog.Attr{slog.String("key", k.ID), slog.String("key_owner", k.Owner()),
+		slog.Bool("own_key", k.ID == r.Caller.Key), slog.Duration("overlap", overlap)}
+	secret := route.RandomHex()
+	rotation := state.RotateKey{ID: k.ID, Hash: auth.HashSecret(secret), Overlap: overlap, By: r.Caller.Key,
+		Proof: r.Caller.Proof}
+	if err := h.changeEvenOwnKey(r, rotation, "rotate key "+k.ID); err != nil {
+		return err
+	}
+	h.Log.InfoContext(r.Context(), "key rotated", "key", k.ID, "overlap", overlap, "by", r.Caller.Key)
+	answer := codec.RenderKey(cmp.Or(h.State.Snapshot().Key(k.ID), k), h.Now())
+	answer.Secret = secret
+	return route.WriteJSON(w, http.StatusOK, answer)
+}
+
+// changeEvenOwnKey commits a command that may end the caller's secret. That cancels the request's context, but the
+// caller must still get the answer.
+func (h *Resource) changeEvenOwnKey(r *route.Request, c state.Command, what string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), changeWithin)
+	defer cancel()
+	return h.Change(ctx, c, what)
 }
 
 // revoke serves DELETE /v2/keys/{id}.
 func (h *Resource) revoke(w http.ResponseWriter, r *route.Request) error {
-	id, by := r.PathValue("id"), r.Caller.Key
 	stop, err := r.Bool("stop")
 	if err != nil {
 		return err
 	}
-	var stopped *api.StoppedWork
-	if stop {
-		if stopped, err = h.workToStop(r.Context(), id); err != nil {
-			return err
-		}
-		r.Details = []slog.Attr{slog.Any("stopped", stopped)}
-	}
-	if err := h.Change(r.Context(), state.RevokeKey{ID: id, By: by, Stop: stop}, "revoke key "+id); err != nil {
-		if errors.Is(err, &task.Error{Code: task.CodeNotFound}) {
-			return route.Refusal(api.CodeNotFound, "there is no such key; to revoke a key of an htpasswd file, delete its line on every control node")
-		}
+	k, err := h.find(r)
+	if err != nil {
 		return err
 	}
-	k := h.State.Snapshot().Key(id)
-	if k == nil { // the oldest revoked keys are deleted
-		return route.Refusal(api.CodeNotFound, "there is no such key")
+	sn, by := h.State.Snapshot(), r.Caller.Key
+	if stop && sn.LogVersion() < state.LogVersionStopKey {
+		return state.ErrLogVersionPending("the key is still valid, so revoke it without stopping its work; stopping that")
 	}
-	h.Log.InfoContext(r.Context(), "key revoked", "key", id, "by", by, "stop", stop)
-	answer := codec.RenderKey(k)
-	answer.Stopped = stopped
+	dependents := dependentsOf(sn, k, h.Now())
+	var stopped *api.StoppedWork
+	if stop {
+		stopped = &dependents.Work
+		r.Details = []slog.Attr{slog.Any("stopped", stopped)}
+	}
+	if err := h.changeEvenOwnKey(r, state.RevokeKey{ID: k.ID, By: by, Stop: stop}, "revoke key "+k.ID); err != nil {
+		return err
+	}
+	h.Log.InfoContext(r.Context(), "key revoked", "key", k.ID, "by", by, "stop", stop)
+	sn = h.State.Snapshot()
+	dependents.Keys = keysKnownTo(sn, k) // a thief may have created another one meanwhile
+	answer := codec.RenderKey(cmp.Or(sn.Key(k.ID), k), h.Now())
+	answer.Stopped, answer.Dependents = stopped, dependents
 	return route.WriteJSON(w, http.StatusOK, answer)
 }
 
-// workToStop counts the unfinished work of a key, or returns why the cluster can't stop it.
-func (h *Resource) workToStop(ctx context.Context, id string) (*api.StoppedWork, error) {
-	if err := h.State.Sync(ctx); err != nil {
-		return nil, err
+// listDependents serves GET /v2/keys/{id}/dependents.
+func (h *Resource) listDependents(w http.ResponseWriter, r *route.Request) error {
+	k, err := h.find(r)
+	if err != nil {
+		return err
 	}
-	sn := h.State.Snapshot()
-	if sn.LogVersion() < state.LogVersionStopKey {
-		return nil, state.ErrLogVersionPending("the key is still valid, so revoke it without stopping its work; stopping that")
-	}
-	work := sn.WorkOf(id)
-	return &api.StoppedWork{Tasks: work.Tasks, Batches: work.Batches, Webhooks: work.Deliveries}, nil
+	return route.WriteJSON(w, http.StatusOK, dependentsOf(h.State.Snapshot(), k, h.Now()))
 }

@@ -21,7 +21,7 @@ import (
 type headerFilter struct {
 	*visit
 	request *route.Request
-	tokens  porttoken.Signer
+	isKey   func(name string) bool
 	host    string // the task's field port_host
 }
 
@@ -68,15 +68,13 @@ func (f headerFilter) removeCredentials(r *http.Request) {
 	h.Del(porttoken.HeaderTask)
 	h.Del(porttoken.HeaderPort)
 	// Only the name is compared. If the secret mattered, a task could test guesses here without any limit.
-	if name, _, given := r.BasicAuth(); given {
-		if _, _, isKey := f.tokens.Keys.Holder(name); isKey {
-			h.Del("Authorization")
-		}
+	if name, _, given := r.BasicAuth(); given && f.isKey(name) {
+		h.Del("Authorization")
 	}
 	if strings.HasPrefix(h.Get("X-Api-Key"), "e2b_") {
 		h.Del("X-Api-Key")
 	}
-	if _, _, isKey := f.tokens.Keys.Holder(auth.KeyOf(h.Get("X-Access-Token"))); isKey {
+	if f.isKey(auth.KeyOf(h.Get("X-Access-Token"))) {
 		h.Del("X-Access-Token")
 	}
 	cookies := slices.DeleteFunc(strings.Split(strings.Join(h.Values("Cookie"), "; "), ";"), ownCookie.MatchString)

@@ -127,7 +127,14 @@ func (p *Proxy) pass(ctx context.Context, w http.ResponseWriter, r *route.Reques
 		return err
 	}
 	defer leave()
-	return relay(ctx, w, r, p.Sandboxes.Ports.To(t, v.Port), headerFilter{visit: v, request: r, tokens: p.Tokens, host: t.Spec.PortHost})
+	filter := headerFilter{visit: v, request: r, isKey: p.isKey, host: t.Spec.PortHost}
+	return relay(ctx, w, r, p.Sandboxes.Ports.To(t, v.Port), filter)
+}
+
+// isKey reports whether a name is that of an API key. An expired one counts, because an admin may extend it.
+func (p *Proxy) isKey(name string) bool {
+	_, _, valid := p.Tokens.Keys.Holder(name)
+	return valid || p.State.Snapshot().Key(name) != nil
 }
 
 // whilePermitted returns a context that ends when the token of a visit expires or is revoked. Its cause is then the refusal.

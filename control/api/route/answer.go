@@ -35,7 +35,7 @@ const retryAfter = 2
 const retryWithoutRoom = time.Minute
 
 // ErrKeyInvalid is the cause with which the context of a request ends when its key is no longer valid.
-var ErrKeyInvalid = errors.New("the key was revoked or changed")
+var ErrKeyInvalid = errors.New("the key was revoked or changed, or has expired")
 
 // Refusal returns an error that the caller gets with this code and message.
 func Refusal(code api.Code, message string) error {
@@ -110,8 +110,10 @@ func (h *Problems) problemFor(r *Request, err error) *api.Problem {
 	var p *api.Problem
 	switch {
 	case errors.As(err, &p):
+	case errors.As(err, new(*auth.ExpiredError)):
+		p = &api.Problem{Code: api.CodeUnauthorized, Detail: err.Error()}
 	case errors.Is(err, auth.ErrWrongSecret): // the answer does not tell whether the key exists
-		p = &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster"}
+		p = &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster, or its secret was replaced"}
 	case errors.As(err, &excess):
 		p = problemOfExcess(excess)
 	case errors.As(err, &refused):

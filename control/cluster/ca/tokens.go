@@ -99,7 +99,7 @@ var (
 const firstTokenTTL = time.Hour
 
 // MakeToken creates a join token. The replicated state stores only its hash.
-func (a *Authority) MakeToken(ctx context.Context, r api.TokenRequest, by string) (api.JoinToken, time.Time, error) {
+func (a *Authority) MakeToken(ctx context.Context, r api.TokenRequest, by access.Principal) (api.JoinToken, time.Time, error) {
 	if a.cfg.Signer == nil {
 		return api.JoinToken{}, time.Time{}, errNoAuthority
 	}
@@ -114,8 +114,9 @@ func (a *Authority) MakeToken(ctx context.Context, r api.TokenRequest, by string
 	}
 	rand.Read(token.Secret[:]) // never fails, see its documentation
 	ends := time.Now().Add(ttl).UTC()
-	put := state.PutToken{Token: access.Token{Hash: token.Hash(), Role: r.Role, CreatedBy: by, ExpiresAt: ends, Uses: r.Uses}, TTL: ttl}
-	return token, ends, a.cfg.State.Change(ctx, put, "make a join token")
+	stored := access.Token{Hash: token.Hash(), Role: r.Role, CreatedBy: by.Key, Proof: by.Proof, ExpiresAt: ends,
+		Uses: r.Uses}
+	return token, ends, a.cfg.State.Change(ctx, state.PutToken{Token: stored, TTL: ttl}, "make a join token")
 }
 
 // Admit answers one certificate request. It spends a token for it, or checks the identity of a
@@ -196,9 +197,13 @@ func (a *Authority) admissible(use state.SpendToken, now time.Time) (again bool,
 }
 
 // Vouched reports whether the API key that created a token is still an admin key. A token
-// becomes invalid together with that key.
+// becomes invalid together with that key, and with the secret with which it was made.
 func (a *Authority) Vouched(t *access.Token) bool {
-	return t.CreatedBy == "" || a.cfg.Keyring == nil || a.cfg.Keyring.Holds(t.CreatedBy, access.Admin)
+	if t.CreatedBy == "" || a.cfg.Keyring == nil {
+		return true
+	}
+	who, ok := auth.CreatorOf(a.cfg.Keyring, t)
+	return ok && who.Role.May(access.Admin)
 }
 
 // Withdraw makes a token invalid.

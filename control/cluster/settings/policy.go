@@ -25,6 +25,7 @@ type Policy struct {
 	// OverbookMemory lets tasks reserve less memory than their limit.
 	OverbookMemory bool
 	Ports          Ports
+	MaxKeyLife     time.Duration // of new and extended API keys; 0: no limit
 }
 
 // Ports has the settings for the HTTP addresses of tasks' ports.

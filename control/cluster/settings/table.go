@@ -65,6 +65,7 @@ var table = map[string]effect{
 	"key_quota":              atOnce,
 	"key_rate":               atOnce,
 	"max_finished":           atOnce,
+	"max_key_life":           atOnce,
 	"max_result":             atOnce,
 	"object_store":           atOnce,
 	"overbook_memory":        atOnce,

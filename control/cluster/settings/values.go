@@ -73,6 +73,8 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.StringVar(&v.portDomain, "port-domain", portdomain.Local, "`DOMAIN` whose subdomains are the HTTP addresses of the ports of tasks, with :PORT if browsers use another port than the API's clients; it needs wildcard DNS and a wildcard certificate")
 	fs.BoolVar(&v.Ports.AllowPublic, "allow-public-ports", false, "let tasks have ports that anybody can open without a link; E2B's clients ask for that with allowPublicTraffic, which opens all ports of a sandbox")
 	fs.Var(&v.HtpasswdRole, "htpasswd-role", "`ROLE` of the keys in the htpasswd file: run (their own tasks), operate (all tasks) or admin")
+	fs.DurationVar(&v.MaxKeyLife, "max-key-life", 0, "longest `DURATION` for which an API key can be created or extended, "+
+		"and the life of a new key without --expires; existing keys keep their expiry; 0: no limit")
 	fs.IntVar(&v.MaxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends, and as many items of batches; docs/reference/performance.md says what they need")
 	fs.StringVar(&v.ObjectStore, "object-store", "", "`URL` of the store that keeps output and files when their agent is gone: gs://BUCKET/PREFIX, s3://BUCKET/PREFIX?endpoint=URL&region=REGION or file:///DIRECTORY, where the prefix and the options may be left out; empty: they stay on the agents")
 	fs.Var(&v.MaxResult, "max-result", "maximum `SIZE` that a task may keep in the object store of each stream, and of its files")
@@ -125,6 +127,9 @@ func (v *Values) Check() error {
 	}
 	if v.CompareInterval != 0 && v.CompareInterval < time.Second {
 		faults = append(faults, fmt.Errorf("--compare-interval %s: want 1s or more, or 0 for no checks", v.CompareInterval))
+	}
+	if v.MaxKeyLife != 0 && (v.MaxKeyLife < time.Hour || v.MaxKeyLife > access.MaxLife) {
+		faults = append(faults, fmt.Errorf("--max-key-life %s: want 1h to 36500d, or 0 for no limit", v.MaxKeyLife))
 	}
 	if v.FinalizeAfter < 0 {
 		faults = append(faults, fmt.Errorf("--upgrade-finalize-after %s: must not be negative", v.FinalizeAfter))

@@ -65,6 +65,7 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 		withLeader(Check{"backups", func(ctx context.Context) []Finding {
 			return backups(CheckBackups(ctx, client, status, true))
 		}}),
+		withLeader(Check{"keys", func(ctx context.Context) []Finding { return keyExpiries(ctx, client, time.Now()) }}),
 		withLeader(visitor.Check(client)),
 		withLeader(ofStatus("scaler", scaler)),
 	}

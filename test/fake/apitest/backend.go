@@ -307,13 +307,13 @@ func (b *Backend) Containers(_ context.Context, nodes []*task.Node) api.Containe
 }
 
 // MakeToken commits a join token, unless Unmade is set.
-func (b *Backend) MakeToken(_ context.Context, r api.TokenRequest, by string) (api.JoinToken, time.Time, error) {
+func (b *Backend) MakeToken(_ context.Context, r api.TokenRequest, by access.Principal) (api.JoinToken, time.Time, error) {
 	if b.Unmade != nil {
 		return api.JoinToken{}, time.Time{}, b.Unmade
 	}
 	t := api.JoinToken{Pin: [32]byte{1}, Secret: sha256.Sum256([]byte(b.NewID()))}
 	ends := time.Now().Add(time.Duration(r.TTL))
-	return t, ends, b.Apply(state.PutToken{Token: access.Token{Hash: t.Hash(), Role: r.Role, CreatedBy: by, ExpiresAt: ends, Uses: r.Uses}}).Err
+	return t, ends, b.Apply(state.PutToken{Token: access.Token{Hash: t.Hash(), Role: r.Role, CreatedBy: by.Key, ExpiresAt: ends, Uses: r.Uses}}).Err
 }
 
 // Admit admits a node that has a valid token or the identity "good".

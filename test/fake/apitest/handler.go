@@ -90,6 +90,9 @@ func NewHandler(c Config) *Handler {
 	if c.Policy == nil {
 		c.Policy = PolicyWith(limit.Limits{})
 	}
+	if c.KeyUsed == nil {
+		c.KeyUsed = func(string) {}
+	}
 	s, stopping := c.Services, make(chan struct{})
 	fakes := agents{c.Backend, c.Outputs, c.Inputs, c.Tunnels, c.Meter, c.DiscardError}
 	s.Tasks, s.Agents, s.Memory = c.Tasks, fakes, limit.NewBudget(cmp.Or(c.OutputBudget, 64<<20))

@@ -47,6 +47,11 @@ func (p Pairs) Holder(key string) (access.Principal, string, bool) {
 	return access.Principal{Key: key, Owner: key, Role: roles[key]}, p[key], p[key] != ""
 }
 
+// FormerHolder implements auth.Authenticator.
+func (Pairs) FormerHolder(string) (access.Principal, string, bool) {
+	return access.Principal{}, "", false
+}
+
 // StillValid implements auth.Authenticator.
 func (p Pairs) StillValid(who access.Principal) bool { return p[who.Key] != "" }
 

@@ -115,7 +115,8 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		return append(env, "BATCH_ID="+s.batch(t, "exec sleep 300"))
 	case "DELETE /v2/batches/{id}":
 		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "GET /v2/batches/"+s.batch(t, "true")+"?wait=1m", nil).ID)
-	case "PATCH /v2/keys/{id}", "DELETE /v2/keys/{id}":
+	case "PATCH /v2/keys/{id}", "DELETE /v2/keys/{id}", "GET /v2/keys/{id}", "POST /v2/keys/{id}/rotate",
+		"GET /v2/keys/{id}/dependents":
 		return append(env, "KEY_ID="+s.key(t))
 	case "DELETE /v2/join/tokens/{id}":
 		return append(env, fmt.Sprintf("TOKEN_ID=%x", s.token(t).Hash()))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -37,7 +38,8 @@ func (s *Sessions) createLink(w http.ResponseWriter, r *route.Request) error {
 		return state.ErrLogVersionPending("a link to the dashboard")
 	}
 	secret, expires := rand.Text(), s.Now().Add(linkLifetime).UTC()
-	put := state.PutToken{Token: access.Token{Hash: sha256.Sum256([]byte(secret)), Role: state.RoleLink, CreatedBy: key}, TTL: linkLifetime}
+	link := access.Token{Hash: sha256.Sum256([]byte(secret)), Role: state.RoleLink, CreatedBy: key, Proof: r.Caller.Proof}
+	put := state.PutToken{Token: link, TTL: linkLifetime}
 	if err := s.Change(r.Context(), put, "create a link to the dashboard"); err != nil {
 		return err
 	}
@@ -55,7 +57,7 @@ func (s *Sessions) Redeem(ctx context.Context, secret string) (access.Principal,
 	if t == nil || t.Role != state.RoleLink || !t.SpentAt.IsZero() || !s.Now().Before(t.ExpiresAt) {
 		return access.Principal{}, invalid
 	}
-	who, _, ok := s.Tokens.Keys.Holder(t.CreatedBy)
+	who, ok := auth.CreatorOf(s.Tokens.Keys, t)
 	if !ok {
 		return access.Principal{}, invalid
 	}

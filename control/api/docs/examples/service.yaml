@@ -44,6 +44,32 @@ updateKey:
       CHECK
     answer: {id: *key, name: crawler, role: run, max_running: 20, max_memory: 16GiB, created_at: *now}
 
+getKey:
+  - path: /v2/keys/$KEY_ID
+    go: |
+      key, err := client.Key(ctx, os.Getenv("KEY_ID"))
+      CHECK
+      fmt.Println(key.Name, key.ExpiresAt)
+    answer: {id: *key, name: crawler, role: run, created_at: *now, expires_at: 2027-03-30T09:02:41.550Z, last_used: '2026-12-30'}
+
+rotateKey:
+  - path: /v2/keys/$KEY_ID/rotate
+    body: overlap
+    go: |
+      rotation := api.KeyRotation{Overlap: api.Duration(time.Hour)}
+      key, err := client.RotateKey(ctx, os.Getenv("KEY_ID"), rotation)
+      CHECK
+      fmt.Println(key.Secret)
+    answer: {id: *key, name: crawler, role: run, secret: 5d1f0c7e9b3a48e2a6c4f08d17b9e352, created_at: *now, rotated_at: *now, rotated_by: *admin, overlap_until: 2026-12-30T10:02:41.550Z}
+
+getKeyDependents:
+  - path: /v2/keys/$KEY_ID/dependents
+    go: |
+      dependents, err := client.KeyDependents(ctx, os.Getenv("KEY_ID"))
+      CHECK
+      fmt.Println(dependents.Schedules, dependents.Secrets)
+    answer: {work: {tasks: 2, batches: 0, webhooks: 0}, schedules: [prices], secrets: [SHOP_TOKEN]}
+
 revokeKey:
   - path: /v2/keys/$KEY_ID
     go: |

@@ -44,15 +44,19 @@ type signers struct {
 	api       *Resource
 	recent    *lru.Cache[string, signer] // by token, which may have become invalid
 	addresses *limit.Limiter
-	turn      chan time.Time          // a lock: empty during a search, otherwise holds the earliest start of the next
-	computed  map[signer]stampedToken // guarded by the lock in the field turn
+	turn      chan time.Time           // a lock: empty during a search, otherwise holds the earliest start of the next
+	computed  map[signer]stampedTokens // guarded by the lock in the field turn
 }
 
-// stampedToken is an access token, with the stamp that its key had (see auth.Authenticator), and its e2b.Generation.
-type stampedToken struct{ token, stamp, generation string }
+// stampedTokens are the access tokens of a signer, with the stamps that its key had (see auth.Authenticator), and
+// their e2b.Generation.
+type stampedTokens struct {
+	tokens             []string // two during the overlap of a rotation
+	stamps, generation string
+}
 
 func newSigners(h *Resource) *signers {
-	s := &signers{api: h, addresses: limit.New(limit.MaxCallers), turn: make(chan time.Time, 1), computed: map[signer]stampedToken{}}
+	s := &signers{api: h, addresses: limit.New(limit.MaxCallers), turn: make(chan time.Time, 1), computed: map[signer]stampedTokens{}}
 	s.recent, _ = lru.New[string, signer](recentSigners) // fails only for a size below 1
 	s.turn <- time.Time{}
 	return s
@@ -103,14 +107,16 @@ func (s *signers) identify(r *route.Request) (who access.Principal, err error) {
 	return s.search(r, signed)
 }
 
-// try returns the principal of the candidate whose present token has made the signature.
+// try returns the principal of the candidate whose valid token has made the signature.
 func (s *signers) try(r *route.Request, signed *signature, candidates iter.Seq[signer]) (access.Principal, bool) {
 	named := r.Header.Get(e2b.HeaderSandbox)
 	for c := range candidates {
-		if token, who, valid := s.api.Tokens.Expected(c.key, e2b.AccessSince(c.sandbox, s.generation(c))); valid && signed.madeWith(token) && (named == "" || named == c.sandbox) {
-			s.recent.Add(token, c)
-			r.Header.Set(e2b.HeaderSandbox, c.sandbox)
-			return who, true
+		for token, who := range s.api.Tokens.Expected(c.key, e2b.AccessSince(c.sandbox, s.generation(c))) {
+			if signed.madeWith(token) && (named == "" || named == c.sandbox) {
+				s.recent.Add(token, c)
+				r.Header.Set(e2b.HeaderSandbox, c.sandbox)
+				return who, true
+			}
 		}
 	}
 	return access.Principal{}, false
@@ -177,21 +183,26 @@ func (s *signers) search(r *route.Request, signed *signature) (nobody access.Pri
 // several times as long as trying it.
 func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.Seq[signer] {
 	return func(yield func(signer) bool) {
-		stamps := map[string]string{} // by key; the stamp of an invalid key is empty
+		stamps := map[string]string{} // by key; an invalid key has none
 		for c := range candidates {
 			if _, known := stamps[c.key]; !known {
-				_, stamps[c.key], _ = s.api.Gate.Keys.Holder(c.key)
+				stamps[c.key] = ""
+				for stamp := range auth.Holders(s.api.Gate.Keys, c.key) {
+					stamps[c.key] += stamp
+				}
 			}
 			its, known := s.computed[c]
-			if generation := s.generation(c); !known || its.stamp != stamps[c.key] || its.generation != generation {
+			if generation := s.generation(c); !known || its.stamps != stamps[c.key] || its.generation != generation {
 				if len(s.computed) == maxComputed {
 					clear(s.computed) // most of them belong to sandboxes that have ended
 				}
-				its.stamp, its.generation = stamps[c.key], generation
-				its.token, _, _ = s.api.Tokens.Expected(c.key, e2b.AccessSince(c.sandbox, generation))
+				its = stampedTokens{stamps: stamps[c.key], generation: generation}
+				for token := range s.api.Tokens.Expected(c.key, e2b.AccessSince(c.sandbox, generation)) {
+					its.tokens = append(its.tokens, token)
+				}
 				s.computed[c] = its
 			}
-			if signed.madeWith(its.token) && !yield(c) {
+			if slices.ContainsFunc(its.tokens, signed.madeWith) && !yield(c) {
 				return
 			}
 		}

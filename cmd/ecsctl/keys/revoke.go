@@ -1,0 +1,137 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/proto/api"
+)
+
+func keysRevoke(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "revoke KEY", Args: cobra.MatchAll(cli.ExactlyOne("a key"), refuseTeam),
+		Short:   "Revoke a key by its id or name, at once and permanently, and list what depends on it",
+		Example: "  ecsctl keys revoke --dry-run crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"}
+	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, and drop their webhooks; those of its team's other keys continue")
+	dryRun := c.Flags().Bool("dry-run", false, "only list what depends on the key")
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
+		k, err := findKey(ctx, client, args[0])
+		if err != nil {
+			return nil, err
+		}
+		if *dryRun {
+			if k.Dependents, err = client.KeyDependents(ctx, k.ID); err != nil {
+				return nil, fmt.Errorf("list what depends on key %s: %w", args[0], explainOldCluster(err))
+			}
+			return k, nil
+		}
+		revoke := client.RevokeKey
+		if *stop {
+			revoke = client.RevokeKeyAndStop
+		}
+		if k, err = revoke(ctx, k.ID); err != nil {
+			return nil, fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
+		}
+		return k, nil
+	}, func(k *api.Key) error {
+		switch id, s := cli.Cell(k.ID), k.Stopped; {
+		case *dryRun && !k.RevokedAt.IsZero():
+			fmt.Fprintf(e.Stdout, "%s is already revoked\n", id)
+		case *dryRun:
+			fmt.Fprintf(e.Stdout, "%s would be revoked; nothing was changed\n", id)
+		case s != nil:
+			const text = "%s revoked, and its work is stopped (tasks: %d, batches: %d, waiting webhooks: %d)\n"
+			fmt.Fprintf(e.Stdout, text, id, s.Tasks, s.Batches, s.Webhooks)
+		default:
+			fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %[1]s)\n", id)
+		}
+		if k.Dependents == nil {
+			e.Say("warning: the cluster is too old to list what depends on the key, such as its schedules, which stop")
+		} else {
+			printDependents(e.Stdout, k)
+		}
+		if !*dryRun && k.Stopped == nil {
+			// The advice has the id, because a new key may get the name.
+			e.Say("to end its tasks, batches and webhooks, run: ecsctl keys revoke --stop %s", cli.Cell(k.ID))
+		}
+		return nil
+	})
+}
+
+// printDependents prints what depends on a key, with what to do about each kind.
+func printDependents(w io.Writer, k *api.Key) {
+	d, empty := k.Dependents, true
+	section := func(title string, items []string) {
+		if len(items) == 0 {
+			return
+		}
+		empty = false
+		fmt.Fprintln(w, title)
+		for _, item := range items {
+			fmt.Fprintln(w, "  "+cli.Cell(item))
+		}
+	}
+	if d.Work != (api.StoppedWork{}) && k.Stopped == nil {
+		const text = "tasks: %d, batches: %d, waiting webhooks: %d"
+		section("Unfinished work, which only --stop ends:",
+			[]string{fmt.Sprintf(text, d.Work.Tasks, d.Work.Batches, d.Work.Webhooks)})
+	}
+	if k.Team != "" {
+		section("Schedules that stop until a team-mate runs `ecsctl schedules adopt NAME`:", d.Schedules)
+	} else {
+		section("Schedules that stop:", d.Schedules)
+	}
+	section("Keys that it has created or rotated, also through other keys; they stay valid, so rotate or revoke them:",
+		describeKeys(d.Keys))
+	section("Secrets that it could read; replace them with `ecsctl secrets set`:", d.Secrets)
+	section("Registries for which it has stored credentials; replace them with `ecsctl images login`:", d.Logins)
+	if d.JoinTokens > 0 {
+		section("Join tokens that end with it:", []string{fmt.Sprint(d.JoinTokens, " open")})
+	}
+	if k.Team != "" {
+		section("No other key can use these, until the team "+cli.Cell(k.Team)+" gets a new key:", describeOwned(d.Unreachable))
+	} else if k.RevokedAt.IsZero() {
+		section("No other key can ever use these; to keep them, use `ecsctl keys rotate` instead:",
+			describeOwned(d.Unreachable))
+	} else {
+		section("No other key can ever use these:", describeOwned(d.Unreachable))
+	}
+	if empty {
+		fmt.Fprintln(w, "Nothing else depends on the key.")
+	}
+	if k.Role == api.RoleAdmin {
+		fmt.Fprintln(w, "As an admin it could reach every team's secrets through a key that it created or rotated. "+
+			"The audit log shows whether it did.")
+	}
+}
+
+func describeKeys(keys []api.DependentKey) (lines []string) {
+	for _, k := range keys {
+		facts := []string{"role " + k.Role}
+		if k.Team != "" {
+			facts = append(facts, "team "+k.Team)
+		}
+		lines = append(lines, fmt.Sprintf("%s (%s)", strings.TrimSpace(k.ID+" "+k.Name), strings.Join(facts, ", ")))
+	}
+	return lines
+}
+
+func describeOwned(u *api.Unreachable) (lines []string) {
+	if u == nil {
+		return nil
+	}
+	add := func(kind string, names []string) {
+		for _, name := range names {
+			lines = append(lines, kind+" "+name)
+		}
+	}
+	add("secret", u.Secrets)
+	add("image", u.Images)
+	add("sandbox", u.Sandboxes)
+	add("schedule", u.Schedules)
+	return lines
+}

@@ -1,0 +1,113 @@
+package keys
+
+import (
+	"slices"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/proto/api"
+)
+
+// dependentsOf lists what depends on a key, whether or not it is revoked.
+func dependentsOf(sn *state.Snapshot, k *access.Key, now time.Time) *api.KeyDependents {
+	work := sn.WorkOf(k.ID)
+	d := &api.KeyDependents{Keys: keysKnownTo(sn, k),
+		Work: api.StoppedWork{Tasks: work.Tasks, Batches: work.Batches, Webhooks: work.Deliveries}}
+	for _, s := range schedulesOf(sn, k.Owner()) {
+		if s.Input.Template.Submitter() == k.ID {
+			d.Schedules = append(d.Schedules, s.Name)
+		}
+	}
+	for s := range sn.Secrets().Of(k.Owner()) {
+		// A secret with hosts never enters a container, so only the key that has stored it knows its value.
+		if k.Role.May(access.Run) && len(s.Hosts) == 0 || s.UpdatedBy == k.ID {
+			d.Secrets = append(d.Secrets, s.Name)
+		}
+	}
+	for _, l := range sn.Images().Logins(k.Owner()) {
+		if l.CreatedBy == k.ID {
+			d.Logins = append(d.Logins, l.Registry)
+		}
+	}
+	for t := range sn.Tokens() {
+		if t.CreatedBy == k.ID && t.SpentAt.IsZero() && now.Before(t.ExpiresAt) {
+			d.JoinTokens++
+		}
+	}
+	if !hasTeamMate(sn, k, now) {
+		d.Unreachable = ownedBy(sn, k.Owner())
+	}
+	return d
+}
+
+// keysKnownTo returns the keys whose secrets the holder of a key may have seen. It follows revoked keys too, because
+// a thief could otherwise hide a key behind one, but does not list them.
+func keysKnownTo(sn *state.Snapshot, holder *access.Key) (known []api.DependentKey) {
+	madeBy := make(map[string][]*access.Key)
+	for k := range sn.Keys() {
+		madeBy[k.CreatedBy] = append(madeBy[k.CreatedBy], k)
+		madeBy[k.RotatedBy] = append(madeBy[k.RotatedBy], k)
+	}
+	seen := map[string]bool{holder.ID: true}
+	for queue := []string{holder.ID}; len(queue) > 0; queue = queue[1:] {
+		for _, k := range madeBy[queue[0]] {
+			if seen[k.ID] {
+				continue
+			}
+			seen[k.ID] = true
+			queue = append(queue, k.ID)
+			if k.Counts() {
+				known = append(known, api.DependentKey{ID: k.ID, Name: k.Name, Role: string(k.Role), Team: k.Team})
+			}
+		}
+	}
+	return known
+}
+
+// hasTeamMate reports whether another valid key can use what a key owns.
+func hasTeamMate(sn *state.Snapshot, k *access.Key, now time.Time) bool {
+	for other := range sn.Keys() {
+		if other.ID != k.ID && other.Owner() == k.Owner() && other.ValidAt(now) && other.Role.May(access.Run) {
+			return true
+		}
+	}
+	return false
+}
+
+// ownedBy lists what an owner keeps in the cluster, or returns nil if there is nothing.
+func ownedBy(sn *state.Snapshot, owner string) *api.Unreachable {
+	var u api.Unreachable
+	for s := range sn.Secrets().Of(owner) {
+		u.Secrets = append(u.Secrets, s.Name)
+	}
+	for image := range sn.Images().NamesFrom(owner, "") {
+		if image.Owner != owner {
+			break
+		}
+		u.Images = append(u.Images, image.Name)
+	}
+	for t := range sn.Unfinished() {
+		if t.Owner == owner && t.Spec.Idle {
+			u.Sandboxes = append(u.Sandboxes, string(t.ID))
+		}
+	}
+	slices.Sort(u.Sandboxes)
+	for _, s := range schedulesOf(sn, owner) {
+		u.Schedules = append(u.Schedules, s.Name)
+	}
+	if len(u.Secrets)+len(u.Images)+len(u.Sandboxes)+len(u.Schedules) == 0 {
+		return nil
+	}
+	return &u
+}
+
+func schedulesOf(sn *state.Snapshot, owner string) (all []*state.Schedule) {
+	for s := range sn.Schedules().From(owner, "") {
+		if s.Owner != owner {
+			break
+		}
+		all = append(all, s)
+	}
+	return all
+}
