@@ -52,6 +52,12 @@ func callsOf(w *apitest.World) map[string]func() int {
 			return w.Do(method, "/v2/schedules"+rest, "").Status
 		}
 	}
+	withNewKey := func(method, suffix string) func() int {
+		return func() int {
+			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
+			return w.Do(method, "/v2/keys/"+made.ID+suffix, "").Status
+		}
+	}
 	calls := map[string]func() int{
 		"PUT /v2/schedules/{name}":         call(http.MethodPut, "/v2/schedules/b", nightly),
 		"GET /v2/schedules":                onSchedule(get, ""),
@@ -190,12 +196,6 @@ func imageCallsOf(w *apitest.World) map[string]func() int {
 			w.Do(http.MethodPut, login, credentials, as...)
 			w.Do(http.MethodPut, "/v2/secrets/A", `{"value":"v"}`, as...)
 			return w.Do(method, path, body, as...).Status
-		}
-	}
-	withNewKey := func(method, suffix string) func() int {
-		return func() int {
-			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
-			return w.Do(method, "/v2/keys/"+made.ID+suffix, "").Status
 		}
 	}
 	return map[string]func() int{
