@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ecs/control/state"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/usage"
@@ -90,7 +91,7 @@ func Restore(dataDir string, self Identity, raftAddr string, snapshot *os.File, 
 
 // NodeIn returns the id of the node to which a data directory belongs.
 func NodeIn(dataDir string) (string, error) {
-	id, err := os.ReadFile(filepath.Join(dataDir, "node-id"))
+	id, err := admin.ReadFile(filepath.Join(dataDir, "node-id"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%s is not the data directory of a node", dataDir)
 	}

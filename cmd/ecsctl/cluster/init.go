@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -108,13 +107,16 @@ func exports(about admin.About, endpoint, dataDir string) string {
 		text += " ECS_CA_CERT=" + about.Has.Files.CA
 	}
 	file := filepath.Join(dataDir, clusterfiles.FirstKey)
-	kept, err := os.ReadFile(file)
-	key, secret, ok := strings.Cut(strings.TrimSpace(string(kept)), ":")
-	if err != nil || !ok {
+	kept, err := admin.ReadFile(file)
+	key, secret, _ := strings.Cut(strings.TrimSpace(string(kept)), ":")
+	// Root pastes the lines into a shell, and the daemon's user can write anything into the file.
+	if err != nil || !isHex(key) || !isHex(secret) {
 		return text + "\n    export ECS_KEY=... ECS_SECRET=...    # your API key\n"
 	}
-	return fmt.Sprintf("%s\n    export ECS_KEY=%s ECS_SECRET=%s\n\nThis key has the role admin. It is also in %s:\nstore it in a safe place and remove that file.\n", text, cli.Cell(key), cli.Cell(secret), file)
+	return fmt.Sprintf("%s\n    export ECS_KEY=%s ECS_SECRET=%s\n\nThis key has the role admin. It is also in %s:\nstore it in a safe place and remove that file.\n", text, key, secret, file)
 }
+
+func isHex(text string) bool { return text != "" && strings.Trim(text, "0123456789abcdef") == "" }
 
 // quoted adds quotes if a shell could take the brackets of an IPv6 address for a pattern.
 func quoted(urls string) string {

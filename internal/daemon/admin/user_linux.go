@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -17,6 +19,21 @@ func (c *Client) Owner() (uid int, err error) {
 		return 0, fmt.Errorf("get the daemon's user: %w", err)
 	}
 	return int(info.Sys().(*syscall.Stat_t).Uid), nil
+}
+
+// ReadFile reads a small file in a daemon's data directory. The daemon's user can replace that file, so it refuses a link,
+// which could make root read a secret, and a pipe, which could make root wait.
+func ReadFile(path string) ([]byte, error) {
+	const most = 64 << 10
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() > most {
+		return nil, cmp.Or(err, fmt.Errorf("%s is not a small regular file", path))
+	}
+	return io.ReadAll(io.LimitReader(f, most))
 }
 
 // allowed reports whether the client runs as root or as the daemon's own user.
