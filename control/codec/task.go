@@ -28,6 +28,7 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 	if a := currentAttempt(t); a != nil {
 		v.Node, v.NodeName, v.Zone = string(a.Node), nodeName(sn, a.Node), a.Zone
 	}
+	v.KeyName = KeyName(sn, cmp.Or(t.SubmittedBy, t.Owner))
 	v.ImageDigest = t.Spec.Stored.Digest
 	renderPause(&v, t)
 	if t.State != task.Finished {
@@ -65,6 +66,14 @@ func RenderWithOutput(t *task.Task, sn *state.Snapshot) api.Task {
 func nodeName(sn *state.Snapshot, id task.NodeID) string {
 	if n := sn.Node(id); n != nil {
 		return n.Name
+	}
+	return ""
+}
+
+// KeyName returns the name of a key, or "" if it has none or the cluster no longer knows it.
+func KeyName(sn *state.Snapshot, id string) string {
+	if k := sn.Key(id); k != nil {
+		return k.Name
 	}
 	return ""
 }

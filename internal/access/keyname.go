@@ -30,3 +30,12 @@ func KeyNamed(keys iter.Seq[*Key], name string) (string, error) {
 	}
 	return "", fmt.Errorf("%d keys are called %q: use the id of one, such as %s", len(ids), name, strings.Join(ids[:min(len(ids), 5)], ", "))
 }
+
+// KeyLabel names a key or an owner for people. Names are not unique, so the label ends with the start of the id. A
+// team, and a key without a name, stay as they are.
+func KeyLabel(id, name string) string {
+	if _, team := TeamOf(id); team || name == "" {
+		return id
+	}
+	return fmt.Sprintf("%s (%.8s)", name, id)
+}

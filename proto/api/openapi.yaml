@@ -3935,6 +3935,7 @@ components:
         id: {type: string, description: 'The id that names the task in other calls'}
         owner: {type: string, description: 'The API key that the task belongs to, or `team:NAME` if it belongs to a team'}
         submitted_by: {type: string, description: 'If the task belongs to a team, the API key that submitted the task'}
+        key_name: {type: string, description: 'The name of the API key that submitted the task. The field is absent if the key has no name, or the cluster no longer knows the key.'}
         cid: {type: string, description: The correlation id of the request that created the task}
         trace_id: {type: string, pattern: '^[0-9a-f]{32}$', description: The W3C trace id of the request that created the task}
         idempotency_key: {type: string, description: 'The `Idempotency-Key` of the request that created the task'}
@@ -4529,6 +4530,7 @@ components:
         name: {type: string, description: 'The name of the schedule and of its runs'}
         owner: {type: string, description: 'The API key that the schedule belongs to, or `team:NAME` if it belongs to a team'}
         submitted_by: {type: string, description: 'If the schedule belongs to a team, the API key with which it runs. That is the key that stored or adopted it.'}
+        key_name: {type: string, description: 'The name of the API key with which the schedule runs. The field is absent if the key has no name, or the cluster no longer knows the key.'}
         key_expires_at: {type: string, format: date-time, description: 'When the key with which the schedule runs expires, which stops the schedule. It is absent if the key never expires, or was revoked.'}
         cron: {type: string, description: 'When the schedule runs'}
         time_zone: {type: string, description: 'The time zone of `cron`, whose offsets the times in `next` and `runs` have'}

@@ -33,6 +33,7 @@ type Schedule struct {
 	Name        string `json:"name"`
 	Owner       string `json:"owner"`                  // the key it belongs to, or team:NAME
 	SubmittedBy string `json:"submitted_by,omitempty"` // the key, if the owner is a team
+	KeyName     string `json:"key_name,omitempty"`     // the name of the key with which it runs
 	// KeyExpiresAt is when the key with which the schedule runs expires, which stops the schedule. Zero: never.
 	KeyExpiresAt time.Time `json:"key_expires_at,omitzero"`
 	Timing

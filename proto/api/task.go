@@ -253,6 +253,7 @@ type Task struct {
 	ID             string `json:"id"`
 	Owner          string `json:"owner,omitempty"`        // the key it belongs to, or team:NAME
 	SubmittedBy    string `json:"submitted_by,omitempty"` // the key, if the owner is a team
+	KeyName        string `json:"key_name,omitempty"`     // the name of the key that submitted it
 	CID            string `json:"cid"`                    // correlation id of the request that made it
 	TraceID        string `json:"trace_id,omitempty"`     // W3C, of that request
 	IdempotencyKey string `json:"idempotency_key,omitempty"`

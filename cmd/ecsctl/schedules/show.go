@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
@@ -62,7 +63,7 @@ func table(all []api.Schedule, withOwner bool) *cli.Table {
 		}
 		row := []string{s.Name, s.Cron, s.TimeZone, strconv.Itoa(s.Items), next, last, result}
 		if withOwner {
-			row = slices.Insert(row, 1, s.Owner)
+			row = slices.Insert(row, 1, access.KeyLabel(s.Owner, s.KeyName))
 		}
 		t.Add(row...)
 	}
@@ -108,7 +109,7 @@ func show(w io.Writer, s *api.Schedule) error {
 	sheet.Line("Runs may overlap", yes[s.Overlap])
 	sheet.Line("Webhook", yes[s.Webhook])
 	sheet.Line("Stored", cli.When(s.UpdatedAt, time.Now()))
-	sheet.Line("Runs with key", cmp.Or(s.SubmittedBy, s.Owner))
+	sheet.Line("Runs with key", access.KeyLabel(cmp.Or(s.SubmittedBy, s.Owner), s.KeyName))
 	if !s.KeyExpiresAt.IsZero() {
 		sheet.Line("Key expires", s.KeyExpiresAt.Local().Format(inZone))
 	}

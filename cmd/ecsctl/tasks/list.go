@@ -142,7 +142,7 @@ func (f *listFlags) list(ctx context.Context, e *cli.Env, q taskQuery, asJSON bo
 	case format != nil:
 		return format.print(e.Stdout, list.Tasks)
 	}
-	nameNodes(ctx, client, list.Tasks)
+	nameNodes(list.Tasks)
 	table := taskTable
 	if f.failed {
 		table = failureTable

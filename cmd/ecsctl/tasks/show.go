@@ -15,6 +15,7 @@ import (
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/results"
+	"ecs/internal/access"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
@@ -50,7 +51,7 @@ func tasksShow(e *cli.Env) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(e.Stdout)
 				}
-				nameNodes(ctx, client, shown)
+				nameNodes(shown)
 				AddRefusals(ctx, client.Sandbox(id), &shown[0], time.Time{})
 				err = showTask(e.Stdout, &shown[0], time.Now())
 			}
@@ -105,6 +106,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s.Line("Warm container", t.Warm)
 	s.Line("Zone", t.Zone)
 	s.Line("Submitted", cli.When(t.SubmittedAt, now))
+	s.Line("Submitted by", submitter(t))
 	if !t.Finished() {
 		s.Line("Deadline", deadlineText(t.Deadline, now))
 	}
@@ -130,6 +132,14 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 		}
 	}
 	return showTimings(w, t)
+}
+
+// submitter names the key that has submitted a task, and its team.
+func submitter(t *api.Task) string {
+	if t.SubmittedBy == "" {
+		return access.KeyLabel(t.Owner, t.KeyName)
+	}
+	return access.KeyLabel(t.SubmittedBy, t.KeyName) + " of " + t.Owner
 }
 
 // ShowSpec adds the limits and settings of a task to a sheet.

@@ -66,14 +66,33 @@ func TestShownTaskSaysWhatTheObjectStoreHas(t *testing.T) {
 func TestPeopleSeeNamesOfNodes(t *testing.T) {
 	s := clitest.NewService(t)
 	s.State = api.StateFinished
-	s.Task.Node = "node-id"
-	s.Task.Attempts = []api.Attempt{{Number: 1, Node: "node-id"}, {Number: 2, Node: "forgotten"}}
+	// The list of nodes lacks this one, as it does for a key with the role run.
+	s.Task.Node, s.Task.NodeName = "other-id", "other-name"
+	s.Task.Attempts = []api.Attempt{
+		{Number: 1, Node: "other-id", NodeName: "other-name", Reason: "node other-id is lost"},
+		{Number: 2, Node: "forgotten"},
+	}
 	i := invoke(s)
 	if status := i.Run([]string{"tasks", "show", "t1"}); status != 0 {
 		t.Fatalf("got status %d: %s", status, i.Err)
 	}
-	if got := i.Out.String(); strings.Contains(got, "node-id") || strings.Count(got, "node-name") != 2 || !strings.Contains(got, "forgotten") {
-		t.Errorf("got\n%s\nwant the node by its name, twice, and the forgotten one by its id", got)
+	if got := i.Out.String(); strings.Contains(got, "other-id") || strings.Count(got, "other-name") != 3 || !strings.Contains(got, "forgotten") {
+		t.Errorf("got\n%s\nwant the node by its name, and the forgotten one by its id", got)
+	}
+}
+
+func TestPeopleSeeWhoSubmittedATask(t *testing.T) {
+	const id = "8c29be1cc67ddcb952afbba1146f68e3"
+	for want, task := range map[string]api.Task{
+		"Submitted by: ci (8c29be1c) ":             {Owner: id, KeyName: "ci"},
+		"Submitted by: ci (8c29be1c) of team:web ": {Owner: "team:web", SubmittedBy: id, KeyName: "ci"},
+		"Submitted by: " + id:                      {Owner: id},
+	} {
+		var out bytes.Buffer
+		err := showTask(&out, &task, time.Now())
+		if err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)
+		}
 	}
 }
 

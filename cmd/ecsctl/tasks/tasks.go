@@ -4,7 +4,6 @@ package tasks
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,21 +23,17 @@ func Command(e *cli.Env) *cobra.Command {
 		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), tasksDeadline(e), stopCommand(e, false), tasksRemove(e))
 }
 
-// nameNodes replaces the ids of nodes with their names. Unknown nodes keep their id.
-func nameNodes(ctx context.Context, client *api.Client, tasks []api.Task) {
-	nodes, err := client.Nodes(ctx)
-	if err != nil {
-		return // the ids are good enough
-	}
-	names := make(map[string]string, len(nodes))
-	for _, n := range nodes {
-		names[n.ID] = n.Name
-	}
+// nameNodes replaces the ids of nodes with their names, also in reasons. Unknown nodes keep their id.
+func nameNodes(tasks []api.Task) {
 	for i := range tasks {
-		tasks[i].Node = cmp.Or(names[tasks[i].Node], tasks[i].Node)
-		for j := range tasks[i].Attempts {
-			at := &tasks[i].Attempts[j]
-			at.Node = cmp.Or(names[at.Node], at.Node)
+		t := &tasks[i]
+		t.Node = cmp.Or(t.NodeName, t.Node)
+		for j := range t.Attempts {
+			at := &t.Attempts[j]
+			name := cmp.Or(at.NodeName, at.Node)
+			t.Reason = strings.ReplaceAll(t.Reason, "node "+at.Node, "node "+name)
+			at.Reason = strings.ReplaceAll(at.Reason, "node "+at.Node, "node "+name)
+			at.Node = name
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"ecs/control/api/dashboard/terminal"
 	"ecs/control/api/route"
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
@@ -105,6 +106,7 @@ var templates = sync.OnceValue(func() *template.Template {
 		"duration": func(d api.Duration) string { return duration(time.Duration(d)) },
 		"gauges":   gaugesOf, "hours": hours, "count64": count64,
 		"base":    func() string { return base },
+		"key":     func(id, name string) string { return terminal.Plain(access.KeyLabel(id, name)) },
 		"nonce":   rand.Text,
 		"problem": func(c api.Code) string { return "/docs#" + string(c) },
 	}).ParseFS(templateFiles, "templates/*.html"))

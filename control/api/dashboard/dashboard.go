@@ -25,6 +25,7 @@ import (
 
 	"ecs/control/api/dashboard/session"
 	"ecs/control/api/route"
+	"ecs/control/codec"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
 )
@@ -98,6 +99,7 @@ type page struct {
 
 	// set by render
 	Assets, Key, Role, CID, Version string
+	KeyName                         string
 	Operates                        bool
 }
 
@@ -112,6 +114,7 @@ func (t *request) render(status int, name string, p page) error {
 	p.Assets, p.CID, p.Version = builtAssets().base, telemetry.CID(t.r.Context()), t.d.Version
 	if t.known {
 		p.Key, p.Role, p.Operates = t.r.Caller.Key, string(t.r.Caller.Role), t.operates()
+		p.KeyName = codec.KeyName(t.d.Sessions.State.Snapshot(), p.Key)
 	}
 	var b bytes.Buffer
 	if err := templates().ExecuteTemplate(&b, name+".html", p); err != nil {

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 // Describe returns a schedule as the API shows it, with at most the given numbers of next times and last runs.
 func (x *Service) Describe(sn *state.Snapshot, s *state.Schedule, next, runs int) api.Schedule {
 	v := codec.RenderSchedule(s.Input)
+	v.KeyName = codec.KeyName(sn, cmp.Or(v.SubmittedBy, v.Owner))
 	_, v.StoppedBecause = x.runsAs(sn, s)
 	if key := sn.Key(s.Input.Template.Submitter()); key != nil && key.Counts() {
 		v.KeyExpiresAt = key.ExpiresAt
