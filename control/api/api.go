@@ -140,7 +140,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 		&webhooks.Resource{Env: env, Backend: s.Webhooks},
 		&overview.Resource{Env: env, Cluster: s.Cluster, History: s.History},
 		&usage.Resource{Env: env},
-		&logs.Resource{Logs: s.Logs, Callers: gate.Callers},
+		&logs.Resource{Env: env, Logs: s.Logs, Callers: gate.Callers},
 		&nodes.Resource{Env: env, Roster: s.Roster, Agents: s.Agents, Cluster: s.Cluster, History: s.History},
 		&images.Resource{Env: env, Images: s.Images},
 		&images.Stored{Env: env, Images: s.StoredImages},
@@ -171,8 +171,9 @@ func New(s Services, callers auth.Authenticator) *Handler {
 
 // env returns what all resources of one handler share.
 func (s *Services) env() *route.Env {
-	audit := &route.Auditor{Stream: s.Audit, Policy: s.Admission.Policy, MAC: s.Admission.Sealer.MAC, Refused: route.NewSampler()}
-	known := &route.View{View: s.State}
+	audit := &route.Auditor{Stream: s.Audit, Policy: s.Admission.Policy, MAC: s.Admission.Sealer.MAC,
+		Refused: route.NewSampler(), Reads: limit.New(limit.MaxCallers)}
+	known := &route.View{View: s.State, Audit: audit}
 	return &route.Env{State: known, Secrets: &route.Secrets{State: known, Change: s.Change, Box: s.Admission.Sealer}, Change: s.Change, Policy: s.Admission.Policy, Now: s.Admission.Now,
 		Submitter: &route.Submitter{Admission: s.Admission, Queue: s.Queue, Pressure: connection.NewBackpressure(), Audit: audit, Stats: s.Stats},
 		Sandboxes: s.Sandboxes, Problems: &route.Problems{Queue: s.Queue, Log: s.Log}, Memory: s.Memory, Audit: audit, Log: s.Log}

@@ -57,6 +57,7 @@ var errNoSuchBatch = route.Refusal(api.CodeNotFound, "there is no such batch")
 func (h *Resource) visible(r *route.Request) *state.Batch {
 	b := h.State.Snapshot().Batch(task.ID(r.PathValue("id")))
 	if b != nil && r.MaySee(b.Template) {
+		h.Audit.Read(r, b.Template.Owner, "batch", string(b.ID()))
 		return b
 	}
 	return nil

@@ -144,6 +144,7 @@ func (h *Schedules) find(r *route.Request) (*state.Schedule, error) {
 	if s == nil {
 		return nil, route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has no schedule %.140q; `ecsctl schedules ls` lists the names", route.OwnerText(r, whose.Owner), r.PathValue("name")))
 	}
+	h.Audit.Read(r, s.Owner, "schedule", s.Name)
 	return s, nil
 }
 

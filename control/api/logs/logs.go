@@ -3,6 +3,7 @@ package logs
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"ecs/control/limit"
 	"ecs/control/relay"
 	"ecs/internal/access"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -20,6 +22,7 @@ type Backend interface {
 
 // Resource serves /v2/logs.
 type Resource struct {
+	*route.Env
 	Logs    Backend
 	Callers *limit.Callers
 }
@@ -49,5 +52,23 @@ func (h *Resource) search(w http.ResponseWriter, r *route.Request) (err error) {
 		return err
 	}
 	defer end()
-	return route.WriteJSON(w, http.StatusOK, h.Logs.Logs(r.Context(), search))
+	found := h.Logs.Logs(r.Context(), search)
+	if r.IsOperator() {
+		for _, line := range found.Lines {
+			h.auditLine(r, line)
+		}
+	}
+	return route.WriteJSON(w, http.StatusOK, found)
+}
+
+// auditLine records the read of a line that concerns another owner. The lines of agents name only the task.
+func (h *Resource) auditLine(r *route.Request, line []byte) {
+	var about struct{ Owner, Task string }
+	_ = json.Unmarshal(line, &about) // a field of another type stays empty
+	if t := h.State.Snapshot().Task(task.ID(about.Task)); t != nil {
+		about.Owner = t.Owner
+	}
+	if about.Owner != "" {
+		h.Audit.Read(r, about.Owner, "task", about.Task)
+	}
 }

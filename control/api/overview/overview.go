@@ -53,6 +53,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	sn, info := h.State.Snapshot(), h.Cluster.Info()
 	v := api.Overview{Time: h.Now().UTC(), HasLeader: info.Leader != "", Batches: currentBatches(sn, owner)}
 	h.addTasks(&v, sn, owner)
+	for _, t := range v.FailedTasks { // only these come with output
+		h.Audit.Read(r, t.Owner, "task", t.ID)
+	}
 	h.addQueue(r.Context(), &v, sn, owner)
 	if r.IsOperator() {
 		v.Cluster = &api.ClusterSummary{Name: info.Name, Warnings: warningsOf(info, h.Cluster.Health()), Zones: zonesOf(sn, h.History.Nodes())}

@@ -89,6 +89,7 @@ type Auditor struct {
 	Policy  func() *settings.Policy
 	MAC     func([]byte) []byte
 	Refused *Sampler
+	Reads   *limit.Limiter // remembers the recent calls of Read
 }
 
 // Begun records that a request has had an effect. Call it if the answer may take long, because the record with the result
@@ -112,17 +113,27 @@ func (a *Auditor) Ended(r *Request, took time.Duration) {
 	}
 }
 
-func (a *Auditor) note(r *Request, what string, result []slog.Attr) {
+// host returns the caller's address without its port.
+func (r *Request) host() string {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr) // the address of a Unix socket has no port
-	attrs := []slog.Attr{slog.String("who", r.Caller.Key), slog.String("from", cmp.Or(host, r.RemoteAddr)),
+	return cmp.Or(host, r.RemoteAddr)
+}
+
+// requestDetails says who has sent which request.
+func requestDetails(r *Request) []slog.Attr {
+	attrs := []slog.Attr{slog.String("who", r.Caller.Key), slog.String("from", r.host()),
 		slog.String("method", r.Method), slog.String("action", r.Action), slog.String("path", r.URL.Path)}
 	if team, ok := access.TeamOf(r.Caller.Owner); ok {
 		attrs = append(attrs, slog.String("team", team))
 	}
+	return attrs
+}
+
+func (a *Auditor) note(r *Request, what string, result []slog.Attr) {
 	if r.Task != "" {
 		result = append(result, slog.String("task", string(r.Task)))
 	}
-	a.Stream.Note(r.Context(), what, slices.Concat(attrs, result, r.Details)...)
+	a.Stream.Note(r.Context(), what, slices.Concat(requestDetails(r), result, r.Details)...)
 }
 
 // Flush writes how many records were left out since the last one.

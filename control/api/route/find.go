@@ -13,12 +13,23 @@ import (
 )
 
 // View finds the tasks and nodes that requests name. It asks the leader when this node's copy of the state may be too old.
-type View struct{ *view.View }
+type View struct {
+	*view.View
+	Audit *Auditor
+}
 
-// FindTask finds a task that the caller may see: its own, or any task for an operator. Before it reports that a task does
-// not exist, it synchronizes with the leader. It also synchronizes if the task belongs to another owner, so that the
-// response time does not reveal whether the task exists.
+// FindTask finds a task that the caller may see: its own, or any task for an operator. The audit log records the latter.
 func (v *View) FindTask(r *Request, id string) (*task.Task, error) {
+	t, err := v.findVisible(r, id)
+	if err == nil {
+		v.Audit.Read(r, t.Owner, "task", id)
+	}
+	return t, err
+}
+
+// findVisible synchronizes with the leader before it reports that a task does not exist. It also synchronizes if the task
+// belongs to another owner, so that the response time does not reveal whether the task exists.
+func (v *View) findVisible(r *Request, id string) (*task.Task, error) {
 	for synced := false; ; synced = true {
 		sn := v.Snapshot()
 		if t := sn.Task(task.ID(id)); t != nil && r.MaySee(t) {
@@ -43,7 +54,7 @@ func (r *Request) MaySee(t *task.Task) bool { return t.Owner == r.Caller.Owner |
 // FindOwnTask finds a task of the caller. It does not find the tasks of others for
 // operators, because only the owner may send input to a program.
 func (v *View) FindOwnTask(r *Request, id string) (*task.Task, error) {
-	t, err := v.FindTask(r, id)
+	t, err := v.findVisible(r, id)
 	if err == nil && t.Owner != r.Caller.Owner {
 		return nil, codec.NoSuchTask()
 	}
