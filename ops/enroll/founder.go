@@ -41,6 +41,8 @@ type Founder struct {
 	Endpoints []string
 	Roots     func() (*x509.CertPool, error) // see Access
 	Say       func(string)
+	// AuditLog, if it is set, becomes the audit log of a new cluster.
+	AuditLog string
 	// SetUp, if it is set, is called when a new cluster has formed. Each run calls it until it has succeeded.
 	SetUp func(context.Context, Daemon) error
 }
@@ -65,9 +67,16 @@ func (f Founder) Create(ctx context.Context, name string) error {
 	if err := control.Admin.FoundCluster(ctx, f.Say); err != nil {
 		return fmt.Errorf("create the cluster: %w%s", err, repeat)
 	}
-	if isNew, err := Unfinished(control.Files().Files); err != nil {
+	isNew, err := Unfinished(control.Files().Files)
+	if err != nil {
 		return err
-	} else if isNew && f.SetUp != nil {
+	}
+	if isNew && f.AuditLog != "" {
+		if err := f.startAuditLog(ctx, control); err != nil {
+			return fmt.Errorf("turn on the audit log: %w%s", err, repeat)
+		}
+	}
+	if isNew && f.SetUp != nil {
 		if err := f.SetUp(ctx, control); err != nil {
 			return fmt.Errorf("%w%s", err, repeat)
 		}

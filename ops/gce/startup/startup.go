@@ -164,7 +164,7 @@ func (in *instance) becomeMember(ctx context.Context, daemon enroll.Daemon) erro
 		return err
 	}
 	if create {
-		return enroll.Founder{Dir: enroll.ControlDir, Say: in.say}.Create(ctx, in.cluster)
+		return enroll.Founder{Dir: enroll.ControlDir, AuditLog: enroll.AuditLog, Say: in.say}.Create(ctx, in.cluster)
 	}
 	return in.enter(ctx, daemon)
 }

@@ -100,6 +100,7 @@ func controlFiles(root string) ([]rootfs.Entry, error) {
 		rootfs.Dir("etc/ecs", 0o755), rootfs.File("etc/ecs/control.yaml", 0o644, settings),
 		rootfs.Dir("var", 0o755), rootfs.Dir("var/lib", 0o755), rootfs.Dir("var/lib/ecs", 0o755),
 		rootfs.Dir("var/lib/ecs/control", 0o700).Of(user),
+		rootfs.Dir("var/log", 0o755), rootfs.Dir("var/log/ecs", 0o700).Of(user),
 	}, nil
 }
 

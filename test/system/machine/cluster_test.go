@@ -17,7 +17,7 @@ import (
 
 // quickStop takes out of a reboot the time in which load balancers notice it.
 const quickStop = `[Service]
-Environment=ECS_CONTROL_DRAIN=0s ECS_CONTROL_AUDIT_LOG=/var/log/ecs/audit.log
+Environment=ECS_CONTROL_DRAIN=0s
 `
 
 // earlierAgent installs a package that has the agent's settings as the earlier releases had them: in a
@@ -62,6 +62,7 @@ func TestThreeMachines(t *testing.T) {
 	c.use = strings.Join(lines(machines[0].Run("ecsctl cluster init"), "export "), "\n") + "\n"
 	c.ready()
 	c.runOnEach()
+	all(t, machines, "test -f /var/log/ecs/audit.log")
 	c.onlyNewAgentsStartDirectly()
 	c.copyFiles()
 	c.buildAndRunBatch()
