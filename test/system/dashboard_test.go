@@ -254,7 +254,7 @@ func TestDashboardLinkSignsInOnce(t *testing.T) {
 	b := newTab(t, c.Cluster, c.Endpoints[(slices.Index(c.Endpoints, issuer)+1)%3])
 	visit := func() { browser.Evaluate[string](b, fmt.Sprintf("location.href = %q", b.Base+"/ui/"+path)) }
 	b.Open("/ui/" + path)
-	b.Holds("footer", "Signed in as "+c.Key)
+	b.SignedInAs(c.Key)
 	b.Follow("header form button")
 	b.Base = issuer
 	visit() // from a page, so the dashboard asks first

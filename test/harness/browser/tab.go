@@ -176,7 +176,13 @@ func (b *Tab) SignIn(key, secret string) {
 	b.Type("#key", key)
 	b.Type("#secret", secret)
 	b.Follow("#secret")
-	b.Holds("footer", "Signed in as "+key)
+	b.SignedInAs(key)
+}
+
+// SignedInAs waits until the footer names a key. Its text may have the key's name instead of the id.
+func (b *Tab) SignedInAs(key string) {
+	b.t.Helper()
+	b.Holds(fmt.Sprintf("footer [title=%q]", key), "Signed in as")
 }
 
 // Scheme chooses the colour scheme: light or dark.
