@@ -54,7 +54,7 @@ func run(version, arch, root, to string) error {
 		"ecs-control": {files: append(common, control...), config: v1.Config{
 			User:       fmt.Sprint(user),
 			Entrypoint: []string{"/usr/bin/ecs-control", "--config", "/etc/ecs/control.yaml", "--await-join"},
-			Volumes:    map[string]struct{}{"/etc/ecs": {}, "/var/lib/ecs/control": {}},
+			Volumes:    map[string]struct{}{"/etc/ecs": {}, "/var/lib/ecs/control": {}, "/var/log/ecs": {}},
 			ExposedPorts: map[string]struct{}{"7448/tcp": {}, "7449/tcp": {}, "7946/tcp": {}, "7946/udp": {}, "8080/tcp": {},
 				"8448/tcp": {}},
 		}},
