@@ -17,6 +17,14 @@ func InProgress(h *Handler) int {
 // OwnRoutes returns the routes that openapi.yaml describes.
 func OwnRoutes(h *Handler) []route.Route { return h.routers[len(h.routers)-1].Routes }
 
+// Protocols returns all protocols in the order in which they are asked whether they own a request.
+func Protocols(h *Handler) (all []route.Protocol) {
+	for _, r := range h.routers {
+		all = append(all, r.Protocol)
+	}
+	return all
+}
+
 // AddActive adds a request in progress, as the middleware does.
 func AddActive(ctx context.Context, h *Handler, who access.Principal) (context.Context, func()) {
 	return h.active.add(ctx, who)

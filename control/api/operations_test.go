@@ -293,6 +293,7 @@ func TestExamplesAreAccepted(t *testing.T) {
 	id, _ := w.Sandbox()
 	putKey(w, string(id), "secret", access.Run, access.Limits{}) // for the paths in which {id} is a key
 	names := strings.NewReplacer("{port}", "8000", "{id}", string(id), "{name}", "c", "{pid}", "7")
+	w.Do(http.MethodPut, "/v2/schedules/c", `{"cron":"@daily","task":{"image":"busybox:1"}}`)
 	w.RunsV1()
 	var doc struct {
 		Paths map[string]map[string]yaml.Node

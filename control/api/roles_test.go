@@ -23,8 +23,9 @@ import (
 // the declarations of the routes nor Role.May.
 const (
 	noKey      = "nobody"
-	everyRole  = "admin backup operate run"
+	everyRole  = "admin backup operate read run"
 	anybody    = everyRole + " " + noKey
+	readers    = "admin operate read run"
 	runners    = "admin operate run"
 	operators  = "admin operate"
 	savers     = "admin backup"
@@ -35,11 +36,11 @@ func allowedCallers() map[string]string {
 	allowed := map[string]string{
 		"GET /": anybody, "GET /docs": anybody, "GET /openapi.yaml": anybody, "POST /v2/join": anybody,
 
-		"POST /v2/tasks": runners, "GET /v2/tasks": runners, "GET /v2/tasks/:id": runners, "GET /v2/tasks/:id/output": runners,
-		"GET /v2/tasks/:id/outputs": runners, "GET /v2/tasks/:id/events": runners, "POST /v2/tasks/:id/cancel": runners,
+		"POST /v2/tasks": runners, "GET /v2/tasks": readers, "GET /v2/tasks/:id": readers, "GET /v2/tasks/:id/output": readers,
+		"GET /v2/tasks/:id/outputs": readers, "GET /v2/tasks/:id/events": readers, "POST /v2/tasks/:id/cancel": runners,
 		"GET /v2/tasks/:id/attach": runners, "PUT /v2/tasks/:id/files": runners, "GET /v2/logs": runners,
-		"GET /v2/overview": runners, "POST /v2/dashboard/links": runners, "POST /v2/tasks/:id/deadline": runners,
-		"GET /v2/tasks/:id/network": runners, "PUT /v2/tasks/:id/network": runners,
+		"GET /v2/overview": readers, "POST /v2/dashboard/links": readers, "POST /v2/tasks/:id/deadline": runners,
+		"GET /v2/tasks/:id/network": readers, "PUT /v2/tasks/:id/network": runners,
 
 		"POST /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec/:name": runners,
 		"GET /v2/tasks/:id/exec/:name/output": runners, "POST /v2/tasks/:id/exec/:name/input": runners,
@@ -57,11 +58,11 @@ func allowedCallers() map[string]string {
 		"GET /v2/secrets": runners, "PUT /v2/secrets/:name": runners, "DELETE /v2/secrets/:name": runners,
 		"GET /v2/images/logins": runners, "PUT /v2/images/logins/:registry": runners, "DELETE /v2/images/logins/:registry": runners,
 
-		"POST /v2/batches": runners, "GET /v2/batches": runners, "GET /v2/batches/:id": runners, "GET /v2/batches/:id/results": runners,
+		"POST /v2/batches": runners, "GET /v2/batches": readers, "GET /v2/batches/:id": readers, "GET /v2/batches/:id/results": readers,
 		"DELETE /v2/batches/:id": runners, "POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
 		"PUT /v2/batches/:id/item-files": runners,
 
-		"GET /v2/schedules": runners, "PUT /v2/schedules/:name": runners, "GET /v2/schedules/:name": runners, "DELETE /v2/schedules/:name": runners,
+		"GET /v2/schedules": readers, "PUT /v2/schedules/:name": runners, "GET /v2/schedules/:name": readers, "DELETE /v2/schedules/:name": runners,
 		"POST /v2/schedules/:name/pause": runners, "POST /v2/schedules/:name/resume": runners, "POST /v2/schedules/:name/start": runners,
 		"POST /v2/schedules/:name/adopt": runners,
 
@@ -70,7 +71,7 @@ func allowedCallers() map[string]string {
 		"GET /v2/containers": operators, "GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,
 
 		"GET /v2/webhooks": runners, "DELETE /v2/webhooks": runners, "GET /v2/store": runners, "POST /v2/store/check": operators,
-		"GET /v2/usage": runners, "DELETE /v2/tasks/:id": runners, "GET /v2/cluster/settings": operators, "PATCH /v2/cluster/settings": adminsOnly,
+		"GET /v2/usage": readers, "DELETE /v2/tasks/:id": runners, "GET /v2/cluster/settings": operators, "PATCH /v2/cluster/settings": adminsOnly,
 		"GET /v2/cluster/sweep": operators, "POST /v2/cluster/sweep": adminsOnly,
 
 		"POST /v2/cluster/snapshot": savers, "POST /v2/cluster/backups": savers,
@@ -78,7 +79,7 @@ func allowedCallers() map[string]string {
 
 		"POST /v2/nodes/:id/leave": adminsOnly, "POST /v2/cluster/gossip-key": adminsOnly, "POST /v2/cluster/upgrade": adminsOnly,
 		"GET /v2/keys": adminsOnly, "POST /v2/keys": adminsOnly, "PATCH /v2/keys/:id": adminsOnly, "DELETE /v2/keys/:id": adminsOnly,
-		"GET /v2/keys/:id": runners, "POST /v2/keys/:id/rotate": runners, "GET /v2/keys/:id/dependents": adminsOnly,
+		"GET /v2/keys/:id": readers, "POST /v2/keys/:id/rotate": runners, "GET /v2/keys/:id/dependents": adminsOnly,
 		"GET /v2/join/tokens": adminsOnly, "POST /v2/join/tokens": adminsOnly, "DELETE /v2/join/tokens/:id": adminsOnly,
 		"GET /v2/revocations": adminsOnly, "POST /v2/revocations": adminsOnly,
 	}

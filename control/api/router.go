@@ -13,7 +13,6 @@ import (
 	"ecs/control/api/route"
 	"ecs/control/codec/strictjson"
 	"ecs/internal/access"
-	"ecs/proto/api"
 )
 
 // ownProtocol returns the protocol of the API itself, which has HTTP Basic authentication and problem documents.
@@ -115,8 +114,10 @@ func (t *router) findAndServe(w http.ResponseWriter, r *route.Request) {
 // check refuses a role, a query parameter or a body that the request's route does not allow.
 func (t *router) check(r *route.Request) error {
 	rt := r.Route
-	if has := r.Caller.Role; rt.Role != "" && rt.Role != route.Anybody && !has.May(rt.Role) {
-		return route.Refusal(api.CodeForbidden, fmt.Sprintf("the key has the role %s; this request needs the role %s", has, rt.Role))
+	if rt.Role != "" && rt.Role != route.Anybody {
+		if err := r.NeedRole(rt.Role); err != nil {
+			return err
+		}
 	}
 	if err := r.ParseQuery(); err != nil || rt.Body.Bytes > 0 || rt.Method == http.MethodGet || rt == &t.Unknown {
 		return err

@@ -131,7 +131,7 @@ paths:
               schema: {$ref: '#/components/schemas/TaskList'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names other keys and the caller lacks the role `operate` (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names other keys and the caller lacks the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/tasks/{id}:
@@ -155,7 +155,7 @@ paths:
         '200': {$ref: '#/components/responses/FinishedTask'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
@@ -229,7 +229,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Network'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
@@ -369,7 +369,7 @@ paths:
           content: {application/octet-stream: {}}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
         '410': {$ref: '#/components/responses/OutputLost'}
@@ -414,7 +414,7 @@ paths:
           content: {application/x-tar: {}}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such task (`not_found`). Or the task requested no files, or its program never ran (`no_outputs`).'}
         '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished, so its files are not collected yet (`not_finished`).'}
@@ -502,7 +502,7 @@ paths:
         '204': {description: 'The caller has already received the last event, which is the state of the finished task'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
@@ -1360,7 +1360,7 @@ paths:
               schema: {$ref: '#/components/schemas/BatchList'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names other keys and the caller lacks the role `operate` (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names other keys and the caller lacks the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -1378,7 +1378,7 @@ paths:
         '200': {$ref: '#/components/responses/Batch'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
@@ -1437,7 +1437,7 @@ paths:
               schema: {$ref: '#/components/schemas/BatchResults'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
@@ -1591,7 +1591,7 @@ paths:
               schema: {$ref: '#/components/schemas/ScheduleList'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -1651,7 +1651,7 @@ paths:
         '200': {$ref: '#/components/responses/Schedule'}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
@@ -2571,7 +2571,7 @@ paths:
             text/csv:
               schema: {type: string}
         '400': {$ref: '#/components/responses/BadParameter'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names other owners and the caller lacks the role `operate` (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names other owners and the caller lacks the role `operate` (`forbidden`).'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
@@ -3016,7 +3016,7 @@ paths:
         '200': {description: The overview., content: {application/json: {schema: {$ref: '#/components/schemas/Overview'}}}}
         '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names other keys and the caller lacks the role `operate` (`forbidden`).'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names other keys and the caller lacks the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/dashboard/links:
@@ -3031,7 +3031,7 @@ paths:
         '201': {description: The sign-in link, content: {application/json: {schema: {$ref: '#/components/schemas/DashboardLink'}}}}
         '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/NeedsRun'}
+        '403': {$ref: '#/components/responses/NeedsRead'}
         '409': {$ref: '#/components/responses/Problem', description: 'The key has created 20 links in the last minute (`too_many`), or an upgrade of the control nodes has not been finalized (`upgrade_pending`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
@@ -3274,7 +3274,7 @@ components:
         program waits while the client is more than 16 MiB behind. If the client reads nothing for
         a minute, or stays disconnected for 30 s, the program continues and the client misses output.
         In a submission, the header announces that the client will attach at once, so the program
-        waits in the same way before the client has connected.
+        waits in the same way before the client has connected. The header has no effect for a key with the role `read`.
       schema: {type: string}
     cid:
       name: X-Correlation-ID
@@ -3336,6 +3336,10 @@ components:
       content: *problem
     BadTask:
       description: 'The body is not valid JSON, or a parameter is wrong (`bad_request`). Fields of the task are wrong, and `errors` names each wrong field (`invalid_task`). The image is not named by repository and tag or digest (`image_ref`).'
+      content: *problem
+    NeedsRead:
+      description: 'The key has the role `backup` (`forbidden`).'
+      x-role: read
       content: *problem
     NeedsRun:
       description: 'The key has none of the roles `run`, `operate` and `admin` (`forbidden`).'
@@ -5163,8 +5167,8 @@ components:
         capabilities: {type: [array, 'null'], items: {type: string}, description: 'The Linux capabilities that a task may add. An empty list allows none, and `null` allows all that the cluster allows.'}
         weight: {type: [integer, 'null'], description: 'The key''s share of the capacity while the cluster is full. A key with weight 2 gets twice as much as a key with weight 1. `null` restores the default of 1.'}
     Role:
-      description: 'The role decides what an API key may do. A key with the role `run` runs and sees its own tasks. A key with `operate` also sees and cancels all tasks, and sees and drains nodes. A key with `admin` also manages keys and the cluster. A key with `backup` can only save the cluster''s replicated state.'
-      enum: [run, operate, admin, backup]
+      description: 'The role decides what an API key may do. A key with the role `read` sees the tasks, output, batches, schedules and usage of its team, and changes nothing. A key with `run` runs and sees its own tasks. A key with `operate` also sees and cancels all tasks, and sees and drains nodes. A key with `admin` also manages keys and the cluster. A key with `backup` can only save the cluster''s replicated state.'
+      enum: [read, run, operate, admin, backup]
     Key:
       type: object
       additionalProperties: false

@@ -40,10 +40,10 @@ type Resource struct {
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "POST", Path: "/v2/batches", Role: access.Run, Handle: h.submit, Body: batchBody},
-		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner name"},
-		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
+		{Method: "GET", Path: "/v2/batches", Role: access.Read, Handle: h.list, Query: "limit cursor owner name"},
+		{Method: "GET", Path: "/v2/batches/:id", Role: access.Read, Handle: h.get, Query: "wait"},
 		{Method: "DELETE", Path: "/v2/batches/:id", Role: access.Run, Handle: h.remove},
-		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful failed retries min_index max_index wait max_inline"},
+		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Read, Handle: h.results, Query: "after limit unsuccessful failed retries min_index max_index wait max_inline"},
 		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
 		{Method: "PUT", Path: "/v2/batches/:id/item-files", Role: access.Run, Handle: h.sendItemFiles, Body: itemTars, Query: "first"},
 		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},

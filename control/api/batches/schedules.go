@@ -33,9 +33,9 @@ type Schedules struct {
 // Routes returns the routes of the resource.
 func (h *Schedules) Routes() []route.Route {
 	return []route.Route{
-		{Method: "GET", Path: "/v2/schedules", Role: access.Run, Handle: h.list, Query: "limit cursor owner"},
+		{Method: "GET", Path: "/v2/schedules", Role: access.Read, Handle: h.list, Query: "limit cursor owner"},
 		{Method: "PUT", Path: "/v2/schedules/:name", Role: access.Run, Handle: h.put, Body: batchBody},
-		{Method: "GET", Path: "/v2/schedules/:name", Role: access.Run, Handle: h.get, Query: "owner"},
+		{Method: "GET", Path: "/v2/schedules/:name", Role: access.Read, Handle: h.get, Query: "owner"},
 		{Method: "DELETE", Path: "/v2/schedules/:name", Role: access.Run, Handle: h.change(state.ChangeSchedule{Remove: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/pause", Role: access.Run, Handle: h.change(state.ChangeSchedule{Paused: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/resume", Role: access.Run, Handle: h.change(state.ChangeSchedule{}), Query: "owner"},

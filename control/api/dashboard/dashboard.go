@@ -100,7 +100,7 @@ type page struct {
 	// set by render
 	Assets, Key, Role, CID, Version string
 	KeyName                         string
-	Operates                        bool
+	Runs, Operates                  bool
 }
 
 // renderLive writes a page that updates itself from its own address.
@@ -115,6 +115,7 @@ func (t *request) render(status int, name string, p page) error {
 	if t.known {
 		p.Key, p.Role, p.Operates = t.r.Caller.Key, string(t.r.Caller.Role), t.operates()
 		p.KeyName = codec.KeyName(t.d.Sessions.State.Snapshot(), p.Key)
+		p.Runs = t.r.MayRun()
 	}
 	var b bytes.Buffer
 	if err := templates().ExecuteTemplate(&b, name+".html", p); err != nil {

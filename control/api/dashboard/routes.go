@@ -30,8 +30,8 @@ func (d *Dashboard) Protocol() route.Protocol {
 
 		{Method: "GET", Path: "", Handle: d.page(overviewPage)},
 		{Method: "GET", Path: "cluster", Handle: d.page(clusterPage)},
-		{Method: "GET", Path: "logs", Handle: d.page(logsPage)},
-		{Method: "GET", Path: "run", Handle: d.page(runPage)},
+		{Method: "GET", Path: "logs", Handle: d.page(forRunners(logsPage))},
+		{Method: "GET", Path: "run", Handle: d.page(forRunners(runPage))},
 		{Method: "POST", Path: "run", Handle: d.page(submitRun)},
 
 		{Method: "GET", Path: "images", Handle: d.page(imagesPage)},
@@ -49,7 +49,7 @@ func (d *Dashboard) Protocol() route.Protocol {
 		{Method: "POST", Path: "tasks/:id/pause", Handle: d.page(action("tasks", "pause"))},
 		{Method: "POST", Path: "tasks/:id/resume", Handle: d.page(action("tasks", "resume"))},
 		{Method: "POST", Path: "tasks/:id/link", Handle: d.page(submitLink)},
-		{Method: "POST", Path: "tasks/:id/rerun", Handle: d.page(rerun)},
+		{Method: "POST", Path: "tasks/:id/rerun", Handle: d.page(forRunners(rerun))},
 
 		{Method: "GET", Path: "batches", Handle: d.page(batchesPage)},
 		{Method: "GET", Path: "batches/:id", Handle: d.page(batchPage)},
@@ -119,6 +119,17 @@ func (d *Dashboard) page(serve func(*request) error) route.Handler {
 			t.fail(err)
 		}
 		return nil
+	}
+}
+
+// forRunners refuses a page or an action at once to a key that may only look, because the API would refuse it later.
+func forRunners(serve func(*request) error) func(*request) error {
+	return func(t *request) error {
+		if err := t.r.NeedRole(access.Run); err != nil {
+			p, _ := t.d.Problems.Describe(t.r, err)
+			return p
+		}
+		return serve(t)
 	}
 }
 

@@ -15,7 +15,7 @@ type Resource struct{ *route.Env }
 // Routes returns the routes of the resource.
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
-		{Method: "GET", Path: "/v2/tasks/:id/network", Role: access.Run, Handle: h.get},
+		{Method: "GET", Path: "/v2/tasks/:id/network", Role: access.Read, Handle: h.get},
 		{Method: "PUT", Path: "/v2/tasks/:id/network", Role: access.Run, Handle: h.put, Body: route.UpTo(1 << 20)},
 	}
 }

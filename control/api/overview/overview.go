@@ -41,7 +41,7 @@ type Resource struct {
 // Routes returns the routes of the resource.
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
-		{Method: "GET", Path: "/v2/overview", Role: access.Run, Handle: h.get, Query: "owner"},
+		{Method: "GET", Path: "/v2/overview", Role: access.Read, Handle: h.get, Query: "owner"},
 	}
 }
 

@@ -67,6 +67,18 @@ func (r *Request) Address() string { return connlimit.Network(r.RemoteAddr) }
 // IsOperator reports whether the caller may see and stop the tasks of other keys.
 func (r *Request) IsOperator() bool { return r.Caller.Role.May(access.Operate) }
 
+// MayRun reports whether the caller may run and change tasks, and not only look at them.
+func (r *Request) MayRun() bool { return r.Caller.Role.May(access.Run) }
+
+// NeedRole refuses a caller who lacks a role.
+func (r *Request) NeedRole(role access.Role) error {
+	if r.Caller.Role.May(role) {
+		return nil
+	}
+	detail := fmt.Sprintf("the key has the role %s; this request needs the role %s", r.Caller.Role, role)
+	return Refusal(api.CodeForbidden, detail)
+}
+
 // ListedOwner returns the owner whose items a list shows. An empty owner means the caller, and only operators may name
 // another owner. The parameter what names the items in the error message, for example "tasks".
 func (r *Request) ListedOwner(owner, what string) (string, error) {

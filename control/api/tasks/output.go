@@ -25,7 +25,8 @@ func (h *Resource) events(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	r.RemoveDeadline()
-	if err := h.Output.Events(w, r.Request, t, wantsAllOutput(r) && t.Owner == r.Caller.Owner); err != nil {
+	attached := wantsAllOutput(r) && t.Owner == r.Caller.Owner && r.MayRun() // the program waits for such a reader
+	if err := h.Output.Events(w, r.Request, t, attached); err != nil {
 		h.Log.DebugContext(r.Context(), "events ended early", "task", t.ID, "err", err)
 		panic(http.ErrAbortHandler)
 	}

@@ -47,14 +47,14 @@ type Resource struct {
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "POST", Path: "/v2/tasks", Role: access.Run, Handle: h.submit, Query: "wait max_inline", Body: route.UpTo(api.MaxBodyV2)},
-		{Method: "GET", Path: "/v2/tasks", Role: access.Run, Handle: h.list, Query: "limit cursor owner failed image node batch state... label..."},
-		{Method: "GET", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.get, Query: "wait max_inline"},
+		{Method: "GET", Path: "/v2/tasks", Role: access.Read, Handle: h.list, Query: "limit cursor owner failed image node batch state... label..."},
+		{Method: "GET", Path: "/v2/tasks/:id", Role: access.Read, Handle: h.get, Query: "wait max_inline"},
 		{Method: "DELETE", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.remove},
 		{Method: "POST", Path: "/v2/tasks/:id/cancel", Role: access.Run, Handle: h.cancel, Query: "grace wait max_inline"},
 		{Method: "POST", Path: "/v2/tasks/:id/deadline", Role: access.Run, Handle: h.moveDeadline, Body: route.UpTo(1 << 10)},
-		{Method: "GET", Path: "/v2/tasks/:id/output", Role: access.Run, Handle: h.raw, Query: "stream follow offset"},
-		{Method: "GET", Path: "/v2/tasks/:id/outputs", Role: access.Run, Handle: h.archive},
-		{Method: "GET", Path: "/v2/tasks/:id/events", Role: access.Run, Handle: h.events, NoHead: true},
+		{Method: "GET", Path: "/v2/tasks/:id/output", Role: access.Read, Handle: h.raw, Query: "stream follow offset"},
+		{Method: "GET", Path: "/v2/tasks/:id/outputs", Role: access.Read, Handle: h.archive},
+		{Method: "GET", Path: "/v2/tasks/:id/events", Role: access.Read, Handle: h.events, NoHead: true},
 		{Method: "GET", Path: "/v2/tasks/:id/attach", Role: access.Run, Handle: h.attach, Query: "stdout stderr stdin attempt writer", NoHead: true, Audit: route.AuditAlways},
 		{Method: "PUT", Path: "/v2/tasks/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
 	}

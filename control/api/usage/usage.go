@@ -26,7 +26,7 @@ type Resource struct{ *route.Env }
 // Routes returns the routes of the resource.
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
-		{Method: "GET", Path: "/v2/usage", Role: access.Run, Handle: h.get, Query: "owner days totals format"},
+		{Method: "GET", Path: "/v2/usage", Role: access.Read, Handle: h.get, Query: "owner days totals format"},
 	}
 }
 

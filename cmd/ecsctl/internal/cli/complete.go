@@ -29,7 +29,7 @@ func addCompletions(e *Env, c *cobra.Command) {
 		values := flagValues[f.Name]
 		switch {
 		case f.Name == "role" && c.CommandPath() == "ecsctl keys create":
-			values = []string{api.RoleRun, "operate", "admin", "backup"}
+			values = []string{api.RoleRead, api.RoleRun, "operate", "admin", "backup"}
 		case f.Name == "role":
 			values = []string{api.NodeControl, api.NodeAgent}
 		}

@@ -22,7 +22,7 @@ const linkLifetime = time.Minute
 // Routes returns the route of the API that creates a link. The hashes of links are in the replicated state, so that
 // a link works on every control node, but only once in the whole cluster.
 func (s *Sessions) Routes() []route.Route {
-	return []route.Route{{Method: "POST", Path: "/v2/dashboard/links", Role: access.Run, Handle: s.createLink}}
+	return []route.Route{{Method: "POST", Path: "/v2/dashboard/links", Role: access.Read, Handle: s.createLink}}
 }
 
 // createLink serves POST /v2/dashboard/links.
