@@ -51,6 +51,13 @@ func (s *scheduleChecks) shows(method, rest string, paused bool) func(context.Co
 	}
 }
 
+func (s *scheduleChecks) adopt(ctx context.Context) error {
+	if !s.stored {
+		return fmt.Errorf("%w: no schedule was stored", ErrSkipped)
+	}
+	return s.wantIfOffered(ctx, http.StatusOK, new(api.Schedule), http.MethodPost, "/v2/schedules/"+s.name+"/adopt", "")
+}
+
 func (s *scheduleChecks) start(ctx context.Context) error {
 	var got api.Batch
 	if err := s.call(ctx, http.StatusAccepted, &got, http.MethodPost, "/start"); err != nil {
@@ -69,6 +76,7 @@ func (s *scheduleChecks) all(cluster *clusterChecks) []Check {
 		{"getSchedule", "return its next times", s.shows(http.MethodGet, "", false)},
 		{"pauseSchedule", "pause that schedule", s.shows(http.MethodPost, "/pause", true)},
 		{"resumeSchedule", "resume that schedule", s.shows(http.MethodPost, "/resume", false)},
+		{"adoptSchedule", "take that schedule over", s.adopt},
 		{"startSchedule", "run it now, and find the run by its name", s.start},
 		{"removeSchedule", "remove that schedule", func(ctx context.Context) error { return s.call(ctx, http.StatusNoContent, nil, http.MethodDelete, "") }},
 		{"listSchedules", "refuse to list schedules with an unknown parameter", cluster.refuses(http.MethodGet, "/v2/schedules?unknown", "")},
