@@ -44,3 +44,14 @@ func FuzzKeyChange(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseKeyRotation(f *testing.F) {
+	for _, seed := range []string{``, `{}`, `{"overlap":"1h"}`, `{"overlap":"-1s"}`, `{"overlap":"31d"}`, `{"overlap":1}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if overlap, err := ParseKeyRotation(body); err == nil && (overlap < 0 || overlap > access.MaxOverlap) {
+			t.Errorf("accepted the overlap %s", overlap)
+		}
+	})
+}

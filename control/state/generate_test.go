@@ -72,7 +72,14 @@ func (m *model) setHosts() state.Command {
 func (m *model) access() state.Command {
 	id := fmt.Sprint("k", m.rng.IntN(6))
 	hash := [32]byte{byte(1 + m.w.index/100), byte(m.rng.IntN(2))}
-	switch m.rng.IntN(6) {
+	switch m.rng.IntN(8) {
+	case 7:
+		overlap := time.Duration(m.rng.IntN(3)) * time.Minute
+		return pick[state.Command](m, state.RotateKey{ID: id, Hash: fmt.Sprint("h", m.w.index), Overlap: overlap, By: "k0"},
+			state.NoteKeyUse{IDs: []string{id, "unknown"}})
+	case 6:
+		soon := access.Key{ID: id, Expiry: access.Expiry{ExpiresAt: m.w.now.Add(time.Minute)}}
+		return pick[state.Command](m, state.UpdateKey{Key: soon, Fields: []string{access.FieldExpiry}}, state.ExpireKeys{})
 	case 5:
 		return state.UpdateKey{Key: access.Key{ID: id, Ceilings: access.Ceilings{Running: m.rng.IntN(5), Networks: []string{}}}, Fields: []string{access.FieldRunning, pick(m, access.FieldNetworks, access.FieldWeight, "other")}}
 	case 0:

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -51,6 +52,15 @@ func TestASignedAddressOpensOneFileUntilItsKeyEnds(t *testing.T) {
 	w.Apply(state.RevokeKey{ID: "bob"})
 	w.Want(401, "revoked", "GET", bobs, "")
 	w.Want(200, "", "GET", anns, "")
+}
+
+func TestASignedAddressEndsWithItsSecret(t *testing.T) {
+	w := newE2BWorld(t, access.Key{ID: "ann"})
+	_, enter := w.Create("ann", `{}`)
+	w.Apply(state.RotateKey{ID: "ann", Hash: "second", Overlap: time.Hour})
+	w.Want(200, "", "GET", downloadURL(enter[3], distantFuture), "")
+	w.Apply(state.RotateKey{ID: "ann", Hash: "third", Overlap: time.Hour})
+	w.Want(401, "", "GET", downloadURL(enter[3], distantFuture), "")
 }
 
 func TestSignedAddressesAreRevokedWithTheLinks(t *testing.T) {

@@ -38,6 +38,10 @@ func TestTheServerGetsTheRequestWithoutCredentialsOfECS(t *testing.T) {
 	for name, own := range map[string]string{"Authorization": apitest.Basic("me", "x"), "X-Access-Token": "e30.e30.x", "X-Api-Key": "mine"} {
 		w.want(200, name+": "+own, "GET", link.URL, name, own)
 	}
+	expired := w.newKey(access.Key{ID: "expired", Expiry: access.Expiry{ExpiresAt: time.Now()}})
+	if a := w.want(200, "", "GET", link.URL, expired...); strings.Contains(string(a.Body), "Authorization") {
+		t.Error("the server got the secret of an expired key, which an admin may extend")
+	}
 	masked := w.link(w.alice, w.sandbox(w.alice, `,"port_host":"localhost:${PORT}"`), "80")
 	w.want(200, "at localhost:80\nOrigin: http://localhost:80\r", "GET", masked.URL, "Origin", masked.Address)
 	w.want(200, "X-Forwarded-Host: localhost:80\r", "GET", masked.URL)

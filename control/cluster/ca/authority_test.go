@@ -269,6 +269,14 @@ func TestATokenEndsWithTheKeyThatMadeIt(t *testing.T) {
 	if err := admits(1, "maker"); err != nil {
 		t.Error(err)
 	}
+	a.apply(state.RotateKey{ID: "maker", Hash: "second", Overlap: time.Hour})
+	if err := admits(1, "maker"); err != nil {
+		t.Errorf("during the overlap of a rotation: %v", err)
+	}
+	a.apply(state.RotateKey{ID: "maker", Hash: "third"})
+	if err := admits(1, "maker"); !errors.Is(err, ErrTokenRefused) {
+		t.Errorf("after the end of the secret that made the token: got %v", err)
+	}
 	a.apply(state.RevokeKey{ID: "maker", By: "other"})
 	for i, by := range []string{"maker", "nobody", "runner"} {
 		if err := admits(byte(1+i), by); !errors.Is(err, &task.Error{Code: task.CodeToken}) {
