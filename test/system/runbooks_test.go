@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ecs/proto/api"
 	"ecs/test/fake/registry"
 	harness "ecs/test/harness/cluster"
 	"ecs/test/harness/runbook"
@@ -45,7 +46,10 @@ func TestRunbooks(t *testing.T) {
 
 	r.Run("README.md", "Where to look first")
 	r.Run("teams.md", "API keys")
+	r.Run("teams.md", "Replace a key's secret")
 	r.Run("keys-and-certificates.md", "A leaked key")
+	c.addPersonWithSchedule(t)
+	r.Run("keys-and-certificates.md", "A person leaves")
 	r.Run("teams.md", "Quotas and weights")
 	r.Run("keys-and-certificates.md", "Let a new node in")
 	r.Run("keys-and-certificates.md", "Rotate the gossip key")
@@ -65,6 +69,16 @@ func TestRunbooks(t *testing.T) {
 	r.Run("README.md", "An agent is lost")
 	r.Run("README.md", "A control node is gone")
 	r.Run("keys-and-certificates.md", "A node's key was stolen")
+}
+
+// addPersonWithSchedule creates the person who leaves in the runbook, and a team-mate.
+func (c *cluster) addPersonWithSchedule(t *testing.T) {
+	c.as(t, api.KeyRequest{Name: "mate", Team: "shop"})
+	maria := c.as(t, api.KeyRequest{Name: "maria", Team: "shop"})
+	if _, err := maria.Client(t).SetSecret(t.Context(), "SHOP_TOKEN", api.SecretRequest{Value: "x"}); err != nil {
+		t.Fatal(err)
+	}
+	maria.wantSaid(t, 0, []string{"run", "--schedule", "0 3 1 1 *", "--name", "prices", harness.Busybox, "true"}, "prices")
 }
 
 // shell runs commands as people do who use the cluster, with files in a directory.
