@@ -95,6 +95,9 @@ func writeReplay(t *testing.T, name string) string {
 	addBackups(m.w, 1)
 	addSecrets(m.w)
 	addSchedules(m.w)
+	adopted := m.w.sn().Schedules().Find("ann", "a")
+	m.w.must(state.AdoptSchedule{Owner: "ann", Name: "a", Input: adopted.Input.ID(), Key: "mate"})
+	addKeyLifetimes(m.w)
 	addRevokedLinks(m.w, m.w.submit("linked", func(t *task.Task) { t.Owner = "linker" }).ID)
 	var log bytes.Buffer
 	for _, e := range m.w.log {

@@ -107,7 +107,7 @@ func findKey(ctx context.Context, client *api.Client, ref string) (*api.Key, err
 	case byTeam:
 		return nil, cli.UnknownName(fmt.Errorf("no key belongs to the team %q", team), cli.ListsKeys)
 	}
-	return nil, cli.UnknownName(fmt.Errorf("there is no key %q; keys of an htpasswd file have no quotas, and are revoked by deleting their line on every control node", ref), cli.ListsKeys)
+	return nil, cli.UnknownName(fmt.Errorf("there is no key %q; keys of an htpasswd file have no quotas or expiry, and are rotated or revoked by editing their line on every control node", ref), cli.ListsKeys)
 }
 
 // showKey prints the details of a key.

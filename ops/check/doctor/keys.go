@@ -60,7 +60,7 @@ func expiringSchedules(all []api.Schedule, now time.Time) []Finding {
 	var names []string
 	for _, s := range all {
 		if !s.Paused && expiresSoon(s.KeyExpiresAt, now) {
-			key := cmp.Or(s.SubmittedBy, s.Owner)
+			key := cmp.Or(s.KeyName, s.SubmittedBy, s.Owner)
 			names = append(names, fmt.Sprintf("%s (key %s, %s)", s.Name, key, expiryText(s.KeyExpiresAt, now)))
 		}
 	}
