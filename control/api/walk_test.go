@@ -39,6 +39,7 @@ func callersOfAllProtocols() map[string]string {
 		"POST tasks/:id/rerun", "POST batches/:id/cancel", "POST batches/:id/retry",
 		"POST schedules/:id/pause", "POST schedules/:id/resume", "POST schedules/:id/start", "POST schedules/:id/remove")
 	add(operators, "/ui/", "GET cluster", "GET nodes", "GET nodes/:id", "POST nodes/:id/drain", "POST nodes/:id/undrain")
+	add(adminsOnly, "/ui/", "GET keys")
 
 	add(anybody, "", "OPTIONS /files")
 	add(runners, "", anyPort, "GET /health", "GET /files", "POST /files", "POST /execute",

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"ecs/control/api/dashboard/terminal"
@@ -54,6 +53,11 @@ func (n nodeRow) matches(text string) bool {
 	for name, value := range n.Labels {
 		words = append(words, name+"="+value)
 	}
+	return mentions(text, words...)
+}
+
+// mentions reports whether a text is part of one of the words, in any case.
+func mentions(text string, words ...string) bool {
 	return strings.Contains(strings.ToLower(strings.Join(words, "\n")), strings.ToLower(text))
 }
 
@@ -103,12 +107,7 @@ func nodesPage(t *request) error {
 		return cmp.Or(urgency[a.Badge().Tone]-urgency[b.Badge().Tone], cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Name, b.Name))
 	})
 	v.Total = len(v.Nodes)
-	skipped, _ := strconv.Atoi(f.Get("cursor")) // 0 on the first page
-	skipped, next := min(max(0, skipped), v.Total), ""
-	if v.Nodes = v.Nodes[skipped:]; len(v.Nodes) > perPage {
-		v.Nodes, next = v.Nodes[:perPage], strconv.Itoa(skipped+perPage)
-	}
-	v.Pager = t.pager(f, next)
+	v.Nodes, v.Pager = pageOf(t, f, v.Nodes)
 	return t.renderLive("nodes", page{Title: "Nodes", Nav: "nodes", Data: v})
 }
 

@@ -36,6 +36,7 @@ func (d *Dashboard) Protocol() route.Protocol {
 
 		{Method: "GET", Path: "images", Handle: d.page(imagesPage)},
 		{Method: "GET", Path: "secrets", Handle: d.page(secretsPage)},
+		{Method: "GET", Path: "keys", Handle: d.page(keysPage)},
 		{Method: "GET", Path: "usage", Handle: d.page(usagePage)},
 		{Method: "GET", Path: "usage.csv", Handle: d.page(downloadUsage("csv"))},
 		{Method: "GET", Path: "usage.json", Handle: d.page(downloadUsage("json"))},

@@ -58,6 +58,16 @@ func (t *request) pager(q url.Values, next string) (p pager) {
 	return p
 }
 
+// pageOf returns the page that the query q asks for, of a list that the API returns as a whole.
+func pageOf[T any](t *request, q url.Values, rows []T) ([]T, pager) {
+	skipped, _ := strconv.Atoi(q.Get("cursor")) // 0 on the first page
+	skipped = min(max(0, skipped), len(rows))
+	if rows = rows[skipped:]; len(rows) <= perPage {
+		return rows, t.pager(q, "")
+	}
+	return rows[:perPage], t.pager(q, strconv.Itoa(skipped+perPage))
+}
+
 // owned returns a copy of q for the API. Operators see what belongs to all keys, unless they select one.
 func (t *request) owned(q url.Values) url.Values {
 	q = maps.Clone(q)

@@ -101,6 +101,29 @@ func TestEveryPageInLightDarkAndOnAPhone(t *testing.T) {
 	}
 }
 
+func TestThePagesOfAnAdminAndOfAReadKey(t *testing.T) {
+	s := scene.New(t, 9).Work(600, true).AddKeys(990)
+	admin := browser.NewTab(t, s.URL)
+	admin.SignIn(scene.Admin, scene.Secret)
+	admin.Open("/ui/keys")
+	admin.Holds("#keys", "Team analytics-000")
+	look(t, admin, "keys")
+	admin.Open("/ui/keys?find=analytics-000")
+	look(t, admin, "keys-of-a-team")
+	admin.Calm()
+
+	reader := browser.NewTab(t, s.URL)
+	reader.SignIn(scene.Reader, scene.Secret)
+	for name, path := range map[string]string{"overview": "", "tasks": "tasks", "schedule": "schedules/stock-report"} {
+		reader.Open("/ui/" + path)
+		look(t, reader, "read-"+name)
+	}
+	reader.Open("/ui/tasks?failed=true")
+	reader.Open(browser.Evaluate[string](reader, "document.querySelector('#tasks .subject').pathname"))
+	look(t, reader, "read-task")
+	reader.Calm()
+}
+
 // BenchmarkOverview opens the overview of a small and of a very large cluster in turns. It reports the medians
 // of the time until the page has loaded and of the server's part in that, and their ratios.
 func BenchmarkOverview(b *testing.B) {
