@@ -52,6 +52,9 @@ func CheckStoredHash(text string) error {
 	return errors.New("not the hash of a secret: want $sha256$ and its SHA-256 in hexadecimal, or a bcrypt hash")
 }
 
+// MatchesStoredHash reports whether HashSecret or HashForFirstRelease has returned stored for a secret.
+func MatchesStoredHash(stored, secret string) bool { return parseStoredHash(stored).matches(secret) }
+
 // parseStoredHash parses a hash that HashSecret or HashForFirstRelease returned.
 func parseStoredHash(stored string) hash {
 	if !strings.HasPrefix(stored, sha256Prefix) {

@@ -45,14 +45,32 @@ type Recovery struct {
 // Recover makes a cluster of the data of one control node in dir, which no process may
 // use. The cluster is a new incarnation, and this node is its only control node. All
 // entries of its log are applied, committed or not; entries that only other nodes had are
-// lost.
+// lost. It keeps the revocations of the given states; see state.Store.KeepRevocations.
 //
 // It can be repeated after an interruption.
-func Recover(dir, id string, log *slog.Logger) (*Recovery, error) {
+func Recover(dir, id string, log *slog.Logger, revocations ...*state.Snapshot) (*Recovery, error) {
+	return withOldLog(dir, log, func(s *Stores) (*Recovery, error) { return s.Recover(id, revocations...) })
+}
+
+// Read returns the state from which Recover would start.
+func Read(dir string, log *slog.Logger) (store *state.Store, _ error) {
+	_, err := withOldLog(dir, log, func(s *Stores) (*Recovery, error) {
+		old, err := s.read()
+		if err != nil {
+			return nil, fmt.Errorf("recover: %w", err)
+		}
+		store = old.store
+		return nil, nil
+	})
+	return store, err
+}
+
+// withOldLog is whileStopped for a directory that must have a log.
+func withOldLog(dir string, log *slog.Logger, f func(*Stores) (*Recovery, error)) (*Recovery, error) {
 	if _, err := os.Stat(filepath.Join(dir, "wal")); err != nil {
 		return nil, fmt.Errorf("recover: no control node's log in %s: %w", dir, err)
 	}
-	return whileStopped(dir, log, func(s *Stores) (*Recovery, error) { return s.Recover(id) })
+	return whileStopped(dir, log, f)
 }
 
 // Restore writes a state, as written by state.Snapshot.Write, into dir, which must have
@@ -90,7 +108,7 @@ func whileStopped(dir string, log *slog.Logger, f func(*Stores) (*Recovery, erro
 }
 
 // Recover does what the function Recover does, on stores that are open already.
-func (s *Stores) Recover(id string) (*Recovery, error) {
+func (s *Stores) Recover(id string, revocations ...*state.Snapshot) (*Recovery, error) {
 	old, err := s.read()
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
@@ -106,6 +124,9 @@ func (s *Stores) Recover(id string) (*Recovery, error) {
 	}
 	if addr == "" {
 		return nil, fmt.Errorf("recover: %s is not a member of the cluster in its own log: use the data of another control node", id)
+	}
+	for _, other := range revocations {
+		old.store.KeepRevocations(other, time.Now())
 	}
 	r, err := s.startIncarnation(old, id, addr)
 	if err != nil {

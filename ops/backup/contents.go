@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/backupfile"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
@@ -24,13 +26,16 @@ const (
 	credentialsSetting = "object_store_credentials"
 )
 
-// Contents is a backup whose files were parsed and checked. It can be restored once.
+// Contents is a backup whose files were parsed and checked. It can be restored once. That of a snapshot, or of the disk
+// of a control node, has only the state.
 type Contents struct {
-	State *state.Snapshot // as it was saved
-	Time  time.Time
+	State   *state.Snapshot // as it was saved
+	Time    time.Time       // zero if it is unknown
+	Changes Changes         // see KeepRevocations
 
 	store        *state.Store
 	term         uint64
+	uncommitted  bool   // the state may have log entries that the cluster has replaced
 	sum          string // identifies the saved state
 	ca           *pki.CA
 	gossip, seal []byte
@@ -49,7 +54,7 @@ func Parse(files []backupfile.File) (_ *Contents, err error) {
 		return nil, fmt.Errorf("read the cluster's CA in the backup: %w", err)
 	}
 	for name, key := range map[string]*[]byte{clusterfiles.GossipKey: &c.gossip, clusterfiles.SealKey: &c.seal} {
-		if *key, err = base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(keyFile(files, name))); err != nil || len(*key) != seal.KeySize {
+		if *key, err = decodeKey(keyFile(files, name)); err != nil {
 			return nil, fmt.Errorf("the backup has no valid %s", name)
 		}
 	}
@@ -61,6 +66,56 @@ func Parse(files []backupfile.File) (_ *Contents, err error) {
 		}
 	}
 	return c, nil
+}
+
+// ReadSnapshot reads and checks a file of `ecsctl cluster snapshot`.
+func ReadSnapshot(snapshot io.Reader) (*Contents, error) {
+	store, term, err := load(snapshot)
+	if err != nil {
+		return nil, err
+	}
+	c := &Contents{State: store.Snapshot(), store: store, term: term}
+	if all := c.State.Backups().All; len(all) > 0 && all[len(all)-1].Open() { // the snapshot's own record
+		c.Time = all[len(all)-1].At
+	}
+	return c, nil
+}
+
+// UseSealKey gives a state that is not from a backup the content of its cluster's seal.key, for KeepRevocations.
+func (c *Contents) UseSealKey(file []byte) (err error) {
+	c.seal, err = decodeKey(file)
+	return err
+}
+
+func decodeKey(file []byte) ([]byte, error) {
+	key, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(file))
+	if err != nil || len(key) != seal.KeySize {
+		return nil, fmt.Errorf("it is not a key of %d bytes in base64", seal.KeySize)
+	}
+	return key, nil
+}
+
+// Restored returns the state with the changes that a restore makes to it.
+func (c *Contents) Restored() *state.Snapshot { return c.store.Snapshot() }
+
+// AddKey adds an API key to the restored state, as of the time of the backup.
+func (c *Contents) AddKey(key access.Key) error { return c.store.AddKey(key, c.Time) }
+
+// Archive writes the restored state in the format of backupfile.State.
+func (c *Contents) Archive(w io.Writer) error { return c.Restored().Archive(w, c.term) }
+
+// LacksAdminKey reports whether the restored cluster needs a new admin key. One whose admins are in an htpasswd file
+// does not, and one without any key creates its first key itself.
+func (c *Contents) LacksAdminKey(now time.Time) bool {
+	hadAdmin, anyValid := false, false
+	for k := range c.Restored().Keys() {
+		if k.Role == access.Admin && k.ValidAt(now) {
+			return false
+		}
+		hadAdmin = hadAdmin || k.Role == access.Admin
+		anyValid = anyValid || k.ValidAt(now)
+	}
+	return hadAdmin || !anyValid && c.Restored().KeyCount() > 0
 }
 
 // keyOrder is the order in which the keys follow the state in the backups of all releases.

@@ -23,18 +23,14 @@ import (
 // Copy is like Restore, but makes a separate cluster for drills. That has its own identity,
 // authority and gossip key, so its nodes and those of the original refuse each other. Copy writes
 // only to the data directory, which must be unused.
-func Copy(dataDir, raftAddr string, snapshot *os.File, log *slog.Logger) ([]string, error) {
-	store, term, err := load(snapshot)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", snapshot.Name(), err)
-	}
+func Copy(dataDir, raftAddr string, saved *Contents, log *slog.Logger) ([]string, error) {
 	if err := checkUnused(dataDir); err != nil {
 		return nil, err
 	}
 	if err := becomeOwner(dataDir); err != nil {
 		return nil, err
 	}
-	return writeCopy(dataDir, raftAddr, store, term, log)
+	return writeCopy(dataDir, raftAddr, saved.store, saved.term, log)
 }
 
 // checkUnused accepts only what a daemon leaves behind that has never had a certificate.

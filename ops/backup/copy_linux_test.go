@@ -37,19 +37,15 @@ func copyTo(t *testing.T, dataDir string) error {
 			t.Fatal(out, err)
 		}
 	}
-	f, err := os.Create(filepath.Join(t.TempDir(), "state.snapshot"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
 	var saved bytes.Buffer
 	if err := store.Snapshot().Archive(&saved, 7); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.WriteAt(saved.Bytes(), 0); err != nil {
+	contents, err := ReadSnapshot(&saved)
+	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = Copy(dataDir, "127.0.0.1:7449", f, slog.New(slog.DiscardHandler))
+	_, err = Copy(dataDir, "127.0.0.1:7449", contents, slog.New(slog.DiscardHandler))
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"ecs/control/replica"
+	"ecs/control/state"
 	"ecs/internal/daemon"
 	"ecs/internal/node"
 	"ecs/ops/usage"
@@ -40,9 +41,13 @@ func restoreLog(dataDir string, self Identity, raftAddr string, record io.Reader
 	})
 }
 
-func recoverLog(dataDir, id string, log *slog.Logger) ([]string, error) {
+func readLog(dataDir string, log *slog.Logger) (*state.Store, error) {
+	return replica.Read(filepath.Join(dataDir, "raft"), log)
+}
+
+func recoverLog(dataDir, id string, other *state.Snapshot, log *slog.Logger) ([]string, error) {
 	return rebuild(dataDir, id, func(data *node.DataDir) (*replica.Recovery, error) {
-		return replica.Recover(data.Path("raft"), id, log)
+		return replica.Recover(data.Path("raft"), id, log, other)
 	})
 }
 

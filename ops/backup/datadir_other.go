@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+
+	"ecs/control/state"
 )
 
 // The data directory of a control node exists only on Linux.
@@ -15,7 +17,11 @@ func RaftAddress(string) (string, error) { return "", errors.ErrUnsupported }
 
 func becomeOwner(string) error { return errors.ErrUnsupported }
 
-func recoverLog(_, _ string, _ *slog.Logger) ([]string, error) { return nil, errors.ErrUnsupported }
+func readLog(string, *slog.Logger) (*state.Store, error) { return nil, errors.ErrUnsupported }
+
+func recoverLog(_, _ string, _ *state.Snapshot, _ *slog.Logger) ([]string, error) {
+	return nil, errors.ErrUnsupported
+}
 
 func restoreLog(string, Identity, string, io.Reader, uint64, *slog.Logger) ([]string, error) {
 	return nil, errors.ErrUnsupported

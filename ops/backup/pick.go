@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -119,21 +120,26 @@ func (c Choice) among(all []backupfile.Entry, key string) ([]backupfile.Entry, e
 	return fitting, nil
 }
 
-// readEntry decrypts a backup. Everybody who can create objects can write an entry, so the backup itself must
-// confirm it. Otherwise an old backup could be passed off as the newest one.
 func readEntry(ctx context.Context, store objectstore.Store, e backupfile.Entry, private string) ([]backupfile.File, error) {
 	content := e.Open(ctx, store)
 	defer content.Close()
+	files, _, err := decryptEntry(content, e, private)
+	return files, err
+}
+
+// decryptEntry decrypts a backup. Everybody who can create objects can write an entry, so the backup itself must
+// confirm it. Otherwise an old backup could be passed off as the newest one.
+func decryptEntry(content io.Reader, e backupfile.Entry, private string) ([]backupfile.File, *Contents, error) {
 	files, err := backupfile.Read(content, private)
 	var c *Contents
 	if err == nil {
 		c, err = Parse(files)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s cannot be used: %w", e.ID, err)
+		return nil, nil, fmt.Errorf("%s cannot be used: %w", e.ID, err)
 	}
 	if sn := c.State; sn.Cluster() != e.Cluster || sn.Recovery() != e.Recovery || sn.Index() != e.Index || !sn.Backups().Has(e.ID) || c.Name() != e.Name {
-		return nil, fmt.Errorf("%s is not the backup that its entry in the store describes, so somebody has changed the store", e.ID)
+		return nil, nil, fmt.Errorf("%s is not the backup that its entry in the store describes, so somebody has changed the store", e.ID)
 	}
-	return files, nil
+	return files, c, nil
 }

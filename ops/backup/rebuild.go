@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/state"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
@@ -73,20 +73,20 @@ func renew(cert string) ([]byte, error) {
 }
 
 // Restore turns the data directory of a stopped control node into the only member of a new
-// incarnation of the cluster, with the state in snapshot. It returns a report for the operator,
+// incarnation of the cluster, with the state of a snapshot. It returns a report for the operator,
 // one line per item. This process permanently becomes the user who owns the directory.
-func Restore(dataDir string, self Identity, raftAddr string, snapshot *os.File, log *slog.Logger) ([]string, error) {
+func Restore(dataDir string, self Identity, raftAddr string, saved *Contents, log *slog.Logger) ([]string, error) {
 	if _, isCopy := clusterfiles.OfCopy(dataDir); isCopy {
 		return nil, usage.Errorf("%s contains a copy from a drill: stop its control node and empty that directory first", dataDir)
 	}
-	record, term, err := state.OpenArchive(snapshot)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", snapshot.Name(), err)
+	var record bytes.Buffer
+	if err := saved.Restored().Write(&record); err != nil {
+		return nil, err
 	}
 	if err := becomeOwner(dataDir); err != nil {
 		return nil, err
 	}
-	return restoreLog(dataDir, self, raftAddr, record, term, log)
+	return restoreLog(dataDir, self, raftAddr, &record, saved.term, log)
 }
 
 // NodeIn returns the id of the node to which a data directory belongs.
@@ -98,10 +98,25 @@ func NodeIn(dataDir string) (string, error) {
 	return strings.TrimSpace(string(id)), err
 }
 
-// Recover is like Restore, but takes the state that the control node has on its own disk.
-func Recover(dataDir, id string, log *slog.Logger) ([]string, error) {
+// ReadSurvivor reads the state on the disk of a stopped control node, for Recover.
+func ReadSurvivor(dataDir string, log *slog.Logger) (*Contents, error) {
+	c := &Contents{uncommitted: true}
+	err := asOwner(dataDir, func() (err error) {
+		c.store, err = readLog(dataDir, log)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.State = c.store.Snapshot()
+	return c, nil
+}
+
+// Recover is like Restore, but takes the state that the control node has on its own disk. Of saved it takes only the
+// revocations, because the node may have run since ReadSurvivor.
+func Recover(dataDir, id string, saved *Contents, log *slog.Logger) ([]string, error) {
 	if err := becomeOwner(dataDir); err != nil {
 		return nil, err
 	}
-	return recoverLog(dataDir, id, log)
+	return recoverLog(dataDir, id, saved.Restored(), log)
 }

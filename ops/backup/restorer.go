@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 
-	"ecs/internal/backupfile"
 	"ecs/ops/enroll"
 	"ecs/ops/usage"
 )
@@ -22,18 +21,15 @@ type Restorer struct {
 	// Copy makes a separate cluster for a drill; see the function Copy.
 	Copy bool
 	// Confirm is called before the node is changed, and its error ends the restore. It may be nil.
-	Confirm func(*Contents) error
+	Confirm func() error
 }
 
 // Run writes the keys, the settings, a new certificate and the state of a backup, starts the node, waits until it is
 // ready, and has the machine's agent join. It continues an interrupted run, and fails if the node has any other state.
+// It sets saved.Changes.Unwritten.
 //
 // While it uses the data directory, the whole process acts as that directory's owner. It is root again afterwards.
-func (r Restorer) Run(ctx context.Context, files []backupfile.File) error {
-	saved, err := Parse(files)
-	if err != nil {
-		return err
-	}
+func (r Restorer) Run(ctx context.Context, saved *Contents) error {
 	data := target{dir: r.Founder.Dir, saved: saved, copy: r.Copy}
 	control, err := r.connect(ctx, data)
 	if err != nil {
@@ -55,6 +51,7 @@ func (r Restorer) Run(ctx context.Context, files []backupfile.File) error {
 	if err := awaitRestored(ctx, r.Founder.Dir); err != nil {
 		return err
 	}
+	data.noteUnwritten()
 	return data.finish()
 }
 
@@ -78,7 +75,7 @@ func (r Restorer) begin(ctx context.Context, control enroll.Daemon, data target)
 		return err
 	}
 	if r.Confirm != nil {
-		if err := r.Confirm(data.saved); err != nil {
+		if err := r.Confirm(); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -29,7 +30,8 @@ type mark struct {
 	State    string // Contents.sum
 	Copy     bool
 	Node     pki.Identity
-	Recovery string // of the restored cluster; empty until the state is written
+	Recovery string   // of the restored cluster; empty until the state is written
+	Kept     []string `json:",omitempty"` // see Changes
 }
 
 // markFile is in Raft's directory, so that an operator who removes the state removes it too.
@@ -68,6 +70,17 @@ func (t target) writeMark(m mark) error {
 func (t target) resumes() bool {
 	_, same := t.readMark()
 	return same
+}
+
+// noteUnwritten sets Changes.Unwritten.
+func (t target) noteUnwritten() {
+	m, _ := t.readMark()
+	changes := &t.saved.Changes
+	for _, line := range changes.Kept {
+		if _, written := slices.BinarySearch(m.Kept, line); !written {
+			changes.Unwritten = append(changes.Unwritten, line)
+		}
+	}
 }
 
 func (t target) finish() error {
@@ -119,7 +132,8 @@ func (t target) write(raftAddr string, say func(string)) (pki.Identity, error) {
 }
 
 func (t target) writeState(raftAddr string, say func(string)) (m mark, err error) {
-	m = mark{State: t.saved.sum, Copy: t.copy, Node: pki.Identity{Cluster: t.saved.Name(), Role: pki.RoleControl, ID: ulid.Make().String()}}
+	m = mark{State: t.saved.sum, Copy: t.copy, Kept: t.saved.Changes.Kept}
+	m.Node = pki.Identity{Cluster: t.saved.Name(), Role: pki.RoleControl, ID: ulid.Make().String()}
 	if t.copy {
 		m.Node = copyIdentity(t.saved.store.Copied(ulid.Make().String(), time.Now()))
 	}

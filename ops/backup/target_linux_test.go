@@ -4,7 +4,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"ecs/control/state"
 )
 
 func TestTheMarkIsReadWithTheRightsOfTheDaemon(t *testing.T) {
@@ -24,5 +27,23 @@ func TestTheMarkIsReadWithTheRightsOfTheDaemon(t *testing.T) {
 	}
 	if data.resumes() {
 		t.Error("a link was followed to a file that only root may read")
+	}
+}
+
+func TestAContinuedRestoreSaysWhichRevocationsItHasNotWritten(t *testing.T) {
+	h, dir := newHistory(t), t.TempDir()
+	write := func(revoked string) error {
+		data := target{dir: dir, saved: h.restore(h.first, revoked)}
+		_, err := data.write("127.0.0.1:1", func(string) {})
+		h.must(err)
+		data.noteUnwritten()
+		return data.saved.Changes.CheckWritten()
+	}
+	h.backUp(state.RevokeKey{ID: "a"})
+	h.must(write("a"))
+	h.must(write("a"))
+	h.backUp(state.RevokeKey{ID: "b"})
+	if err := write("ab"); err == nil || !strings.HasSuffix(err.Error(), ":\n  "+`API key "b" (b) is revoked`) {
+		t.Errorf("got %v, want only the key b", err)
 	}
 }

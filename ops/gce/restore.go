@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -26,6 +27,8 @@ type Restoration struct {
 	Resumed bool
 	// Layers says which images and sandboxes of the backup are not whole. It is zero if Backup is.
 	Layers backup.Layers
+	// Saved is the content of Backup, with the revocations of the other backups. It is nil if Backup is zero.
+	Saved *backup.Contents
 
 	m        *Manager
 	packages *Packages
@@ -66,9 +69,12 @@ func (m *Manager) PlanRestore(ctx context.Context, p *Packages, private, id stri
 	} else if err != nil {
 		return nil, fmt.Errorf("read a backup from gs://%s: %w", m.d.resultsBucket(), err)
 	}
-	saved, err := backup.Parse(r.files)
+	r.Saved, err = backup.Parse(r.files)
 	if err == nil {
-		r.Layers, err = saved.CheckLayers(ctx, m.results(), false)
+		err = r.Saved.KeepRevocations(ctx, m.results(), private)
+	}
+	if err == nil {
+		r.Layers, err = r.Saved.CheckLayers(ctx, m.results(), false)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("check %s: %w", r.Backup.ID, err)
@@ -95,6 +101,9 @@ func (r *Restoration) Run(ctx context.Context, within time.Duration, dryRun bool
 		if err := r.admitOperator(); err != nil {
 			return "", err
 		}
+		if err := r.replaceState(); err != nil {
+			return "", err
+		}
 	}
 	if err := r.keepRuntime(ctx); err != nil {
 		return "", err
@@ -116,6 +125,16 @@ func (r *Restoration) Run(ctx context.Context, within time.Duration, dryRun bool
 		}
 	}
 	return address, m.populate(ctx, r.existing, next, false, dryRun)
+}
+
+// replaceState puts the restored state among the files, because the instance has no key with which to read backups.
+// A repeated command sends the same state, so that the instance can continue.
+func (r *Restoration) replaceState() error {
+	var restored bytes.Buffer
+	err := r.Saved.Archive(&restored)
+	i := slices.IndexFunc(r.files, func(f backupfile.File) bool { return f.Name == backupfile.State })
+	r.files[i].Data = restored.Bytes()
+	return err
 }
 
 // keepRuntime lets the agents' template say how the cluster ran its tasks, because no machine may be left to tell.

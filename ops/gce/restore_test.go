@@ -38,6 +38,8 @@ type lostCluster struct {
 	d               *Deployment
 	m               *Manager
 	public, private string
+	ca              *pki.CA
+	state           *state.Store
 }
 
 func (c *cloud) must(err error) {
@@ -57,11 +59,13 @@ func newLostCluster(t *testing.T) *lostCluster {
 	c.must(err)
 	c.public, c.private, err = backupfile.NewKey()
 	c.must(err)
-	store := state.NewStore(state.Limits{})
-	c.backUp(store, 1, state.Found{Cluster: "lost"}, state.UseLogVersion{LogVersion: version.Log},
+	c.ca, err = pki.NewCA("ecs", time.Now())
+	c.must(err)
+	c.state = state.NewStore(state.Limits{})
+	c.backUp(c.state, 1, state.Found{Cluster: "lost"}, state.UseLogVersion{LogVersion: version.Log},
 		state.PutKey{Key: apikeys.Key{ID: first.Key, Hash: auth.HashSecret(first.Secret), Role: apikeys.Admin}},
 		state.PutKey{Key: apikeys.Key{ID: "other", Hash: "x", Role: apikeys.Admin}})
-	c.backUp(store, 2, state.RevokeKey{ID: first.Key})
+	c.backUp(c.state, 2, state.RevokeKey{ID: first.Key})
 	c.lose(roleControl)
 	return c
 }
@@ -85,9 +89,7 @@ func (c *lostCluster) backUp(store *state.Store, index uint64, commands ...state
 	c.must(err)
 	_, err = store.Apply(index, encoded)
 	c.must(err)
-	ca, err := pki.NewCA(e.Name, e.Time)
-	c.must(err)
-	files, err := backupfile.Keys{Authority: ca.CertPEM(), AuthorityKey: ca.KeyPEM(), Gossip: make([]byte, 32), Seal: make([]byte, 32)}.Files("")
+	files, err := backupfile.Keys{Authority: c.ca.CertPEM(), AuthorityKey: c.ca.KeyPEM(), Gossip: make([]byte, 32), Seal: make([]byte, 32)}.Files("")
 	c.must(err)
 	files = append(files, backupfile.File{Name: backupfile.State, Generate: func(w io.Writer) error { return store.Snapshot().Archive(w, 1) }})
 	var sealed bytes.Buffer
@@ -184,13 +186,28 @@ func TestARestoreGoesOnAfterACrashAtAnyChange(t *testing.T) {
 
 func TestTheOperatorHasAnAdminKeyAfterARestore(t *testing.T) {
 	c := newLostCluster(t)
+	// saveKey saves an admin key that is valid in one backup, and that a command changes in the next one.
+	saveKey := func(id string, index uint64, later state.Command) func() {
+		return func() {
+			c.must(os.WriteFile(c.d.Local().KeyFile, []byte(id+":secret"), 0o600))
+			key := apikeys.Key{ID: id, Hash: auth.HashSecret("secret"), Role: apikeys.Admin}
+			c.backUp(c.state, index, state.PutKey{Key: key})
+			c.backUp(c.state, index+1, later)
+		}
+	}
+	expired := apikeys.Key{ID: "expired", Expiry: apikeys.Expiry{ExpiresAt: time.Now().Add(-time.Hour)}}
 	for _, step := range []struct {
 		what, id string
 		keys     int
-	}{{"valid", "backup-1", 2}, {"revoked", "", 3}, {"missing", "backup-1", 3}} {
-		if step.what == "missing" {
-			c.must(os.Remove(c.d.Local().KeyFile))
-		}
+		prepare  func()
+	}{
+		{"later revoked", "backup-1", 3, func() {}},
+		{"missing", "backup-1", 3, func() { c.must(os.Remove(c.d.Local().KeyFile)) }},
+		{"valid", "backup-3", 3, saveKey("valid", 3, state.ExpireKeys{})},
+		{"rotated", "backup-5", 5, saveKey("rotated", 5, state.RotateKey{ID: "rotated", Hash: auth.HashSecret("new")})},
+		{"expired", "backup-7", 6, saveKey("expired", 7, state.UpdateKey{Key: expired, Fields: []string{apikeys.FieldExpiry}})},
+	} {
+		step.prepare()
 		c.lose(roleControl)
 		c.lose(roleAgent)
 		got := c.boot(nil)

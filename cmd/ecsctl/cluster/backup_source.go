@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 
@@ -18,6 +19,7 @@ import (
 type sourceFlags struct {
 	backup.Source
 	key, store string
+	private    string // the content of key, after readKey
 }
 
 func (f *sourceFlags) defineCredentials(c *cobra.Command) {
@@ -37,11 +39,11 @@ func (f *sourceFlags) defineStore(c *cobra.Command) {
 
 // read decrypts the backup in a place. The result's Store is where its objects are, if the operator has said so.
 func (f *sourceFlags) read(ctx context.Context, place string) (backup.Found, error) {
-	switch f.Place = place; {
-	case f.key == "":
-		return backup.Found{}, cli.Usagef("--key is required: the file with the private key for backups, such as backup.key")
-	case strings.HasPrefix(f.key, "AGE-SECRET-KEY-"):
-		return backup.Found{}, cli.Usagef("--key takes the name of a file: save the key in one")
+	f.Place = place
+	if err := f.readKey(); err != nil {
+		return backup.Found{}, err
+	}
+	switch {
 	case f.store != "" && f.InStore():
 		return backup.Found{}, cli.Usagef("--object-store is only for a backup in a file, because one in a store has its objects there")
 	case f.store != "":
@@ -51,13 +53,37 @@ func (f *sourceFlags) read(ctx context.Context, place string) (backup.Found, err
 		}
 		f.store = at.String()
 	}
-	private, err := os.ReadFile(f.key)
-	if err != nil {
-		return backup.Found{}, err
-	}
-	found, err := f.Read(ctx, string(private))
+	found, err := f.Read(ctx, f.private)
 	found.Store = cmp.Or(found.Store, f.store)
 	return found, err
+}
+
+func (f *sourceFlags) readKey() error {
+	switch {
+	case f.key == "":
+		return cli.Usagef("--key is required: the file with the private key for backups, such as backup.key")
+	case strings.HasPrefix(f.key, "AGE-SECRET-KEY-"):
+		return cli.Usagef("--key takes the name of a file: save the key in one")
+	}
+	private, err := os.ReadFile(f.key)
+	f.private = string(private)
+	return err
+}
+
+// keepRevocations calls KeepRevocations with the store at url, unless that is empty.
+func (f *sourceFlags) keepRevocations(ctx context.Context, url string, saved *backup.Contents) error {
+	if url == "" {
+		return nil
+	}
+	store, _, err := backup.OpenStore(url, f.Credentials)
+	if err == nil {
+		err = saved.KeepRevocations(ctx, store, f.private)
+	}
+	if err != nil {
+		return fmt.Errorf("later revocations could not be read from %s: %w. This command takes "+
+			"--object-store-credentials if the store needs them, and --object-store if it has moved", url, err)
+	}
+	return nil
 }
 
 // checkLayers opens the store with the objects of a backup, and calls CheckLayers.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"strings"
 
@@ -35,8 +34,9 @@ func clusterSnapshot(e *cli.Env) *cobra.Command {
 
 const restoreWarning = `This creates a new cluster from the snapshot, with only this control node. All changes
 after the snapshot are lost, and tasks that were running then may run again.
- - API keys and certificates that were revoked after the snapshot are valid again:
-   revoke them again. Keys that were created after it are lost. There are no join tokens.
+ - Revocations, rotations and expiries are kept only if they are in a backup that this
+   command reads from the object store. Repeat the others. Keys that were created after
+   the snapshot are lost. There are no join tokens.
  - Sandboxes that are in the snapshot continue if they still run. They run for their lease,
    usually 5 min, after the loss of the old cluster. All other running tasks are stopped.
    Paused sandboxes can resume when their lease has passed after the restore.
@@ -49,7 +49,7 @@ The control node refuses to start if it finds that the old cluster has a majorit
 
 const copyWarning = `A copy is a separate cluster for drills, with its own CA and gossip key. It cannot
 talk to the original's nodes, deletes none of its objects, and calls no webhook. It needs
-the original's seal key, and accepts the API keys in the snapshot.
+the original's seal key, and accepts the API keys that a restore would accept.
 Paused sandboxes can be resumed in the copy. Other unfinished tasks and batches are cancelled.
 `
 
@@ -64,13 +64,14 @@ const recoverWarning = `This creates a cluster with only this control node, from
    lease (12 s for short tasks, 5 min for long ones), so that they do not run twice at
    the same time, but they may run a second time. At-most-once tasks that are waiting do
    not run: they end as node_lost after 5 min.
- - API keys and certificates may be valid again if their revocation had not reached this
-   control node: check "ecsctl keys ls" and revoke them again. There are no join tokens.
+ - Revocations, rotations and expiries are kept only if they have reached this control
+   node, or a backup that this command reads from the object store. Check "ecsctl keys ls",
+   and repeat the others. There are no join tokens.
 Do this only if a majority of the control nodes is permanently lost.
 `
 
 func clusterRestore(e *cli.Env) *cobra.Command {
-	var dataDir, cert, raftAddr string
+	var dataDir, cert, raftAddr, sealKey string
 	var yes, separate bool
 	var source sourceFlags
 	c := &cobra.Command{Use: "restore STORE-URL|FILE|DIRECTORY", Args: cli.ExactlyOne("an object store, a backup or a snapshot"),
@@ -79,20 +80,24 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 			"writes its keys, settings and state, starts the control node, has the machine's agent join, and\n" +
 			"prints the join commands for other machines. Run it again after a failure, and it continues. It\n" +
 			"never replaces the state of a node. The node gets a copy of --object-store-credentials.\n\n" +
-			"A file of `ecsctl cluster snapshot` has no keys. It needs no --key, but a stopped control node\n" +
-			"that has its files in /etc/ecs. Start that node afterwards.\n\n" + restoreWarning + "\n" + copyWarning,
+			"It keeps the revocations, rotations and expiries of the later backups in the store, lists what\n" +
+			"else to redo, and prints a new admin key if none is valid.\n\n" +
+			"A file of `ecsctl cluster snapshot` has no keys. It needs a stopped control node that has its\n" +
+			"files in /etc/ecs. Start that node afterwards. With --key and --object-store, it also gets the\n" +
+			"revocations of the backups.\n\n" + restoreWarning + "\n" + copyWarning,
 		Example: "  ecsctl cluster restore s3://my-bucket --key backup.key\n  ecsctl cluster restore --copy /var/backups/ecs --key backup.key\n  ecsctl cluster restore state.snapshot"}
 	source.define(c)
 	source.defineStore(c)
+	defineSealKey(c, &sealKey)
 	c.Flags().BoolVar(&separate, "copy", false, "create a separate cluster for a drill, in an empty data directory and with a new certificate")
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
 	c.Flags().StringVar(&cert, "cert", "", "`FILE` with the control node's certificate, for a snapshot (default: the existing one of "+strings.Join(backup.ControlCerts, ", ")+")")
 	c.Flags().StringVar(&raftAddr, "raft-addr", "", "`HOST:PORT` of its Raft for other control nodes, for a snapshot (default: this machine's private address, port "+backup.RaftPort+")")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return local.Command(c, "", func(ctx context.Context, args []string) error {
-		if source != (sourceFlags{}) || isBackup(args[0]) {
-			if cert != "" || raftAddr != "" {
-				return cli.Usagef("--cert and --raft-addr are only for a snapshot; a backup is restored with the control node's own settings")
+		if isBackup(args[0]) || source != (sourceFlags{}) && !isSnapshot(args[0]) {
+			if cert != "" || raftAddr != "" || sealKey != "" {
+				return cli.Usagef("--cert, --raft-addr and --seal-key are only for a snapshot; a backup is restored with the control node's own settings")
 			}
 			if dataDir == enroll.ControlDir {
 				dataDir = ""
@@ -108,48 +113,52 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 			return err
 		}
 		defer f.Close()
+		saved, err := backup.ReadSnapshot(f)
+		if err != nil {
+			return fmt.Errorf("%s: %w", args[0], err)
+		}
+		r := rebuilder{e: e, source: &source, sealKey: sealKey, yes: yes}
 		if separate {
-			return rebuild(e, copyWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Copy(dataDir, addr, f, log) })
+			return r.run(ctx, saved, copyWarning, func() ([]string, error) {
+				return backup.Copy(dataDir, addr, saved, warningsTo(e))
+			})
 		}
 		self, err := backup.ReadIdentity(cert)
 		if err != nil {
 			return err
 		}
-		return rebuild(e, restoreWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Restore(dataDir, self, addr, f, log) })
+		return r.run(ctx, saved, restoreWarning, func() ([]string, error) {
+			return backup.Restore(dataDir, self, addr, saved, warningsTo(e))
+		})
 	})
 }
 
 func clusterRecover(e *cli.Env) *cobra.Command {
 	var dataDir string
-	var yes bool
+	r := rebuilder{e: e, source: new(sourceFlags)}
 	c := &cobra.Command{Use: "recover", Args: cli.NoArgs,
 		Short:   "Recover the cluster from one surviving control node after the majority was permanently lost",
 		Long:    "Run this command as root on the machine of the surviving control node while that is\nstopped. Start it afterwards. Then additional control nodes can join.\n\n" + recoverWarning,
-		Example: "  ecsctl cluster recover"}
+		Example: "  ecsctl cluster recover\n  ecsctl cluster recover --key backup.key --object-store s3://my-bucket"}
+	r.source.defineCredentials(c)
+	c.Flags().StringVar(&r.source.key, "key", "", "`FILE` with the private key for backups, for --object-store")
+	c.Flags().StringVar(&r.source.store, "object-store", "", "`URL` of the store with the backups whose revocations to keep")
+	defineSealKey(c, &r.sealKey)
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the surviving control node")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return local.Command(c, "", func(_ context.Context, _ []string) error {
+	c.Flags().BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
+	return local.Command(c, "", func(ctx context.Context, _ []string) error {
 		id, err := backup.NodeIn(dataDir)
 		if err != nil {
 			return err
 		}
-		return rebuild(e, recoverWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Recover(dataDir, id, log) })
+		saved, err := backup.ReadSurvivor(dataDir, warningsTo(e))
+		if err != nil {
+			return err
+		}
+		return r.run(ctx, saved, recoverWarning, func() ([]string, error) {
+			return backup.Recover(dataDir, id, saved, warningsTo(e))
+		})
 	})
-}
-
-// rebuild asks for confirmation, calls do, and prints its report.
-func rebuild(e *cli.Env, warning string, yes bool, do func(*slog.Logger) (report []string, err error)) error {
-	if err := confirm(e, warning, yes); err != nil {
-		return err
-	}
-	report, err := do(slog.New(slog.NewTextHandler(e.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
-	if err != nil {
-		return err
-	}
-	for _, line := range report {
-		e.Progress(line)
-	}
-	return e.Done("start the control node now; then others can join")
 }
 
 // confirm prints a warning, and asks whether to continue unless yes is set.

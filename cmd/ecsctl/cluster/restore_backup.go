@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"ecs/cmd/ecsctl/internal/cli"
@@ -29,6 +32,12 @@ func isBackup(place string) bool {
 	return string(start) == header
 }
 
+// isSnapshot reports whether a place is a file of `ecsctl cluster snapshot`. It reads no pipe.
+func isSnapshot(place string) bool {
+	info, err := os.Stat(place)
+	return err == nil && info.Mode().IsRegular() && !isBackup(place)
+}
+
 // restoreBackup restores the backup in a place, and prints what `cluster init` does.
 func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place string, r backup.Restorer, yes bool) error {
 	found, err := source.read(ctx, place)
@@ -40,10 +49,22 @@ func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place s
 			return err
 		}
 	}
-	r.Confirm = func(saved *backup.Contents) error {
+	saved, err := backup.Parse(found.Files)
+	if err != nil {
+		return err
+	}
+	found.Files = nil // They would double the memory for the state.
+	unread := source.keepRevocations(ctx, cmp.Or(found.Store, saved.Store()), saved)
+	if unread != nil && source.InStore() {
+		return fmt.Errorf("nothing was changed, because %w", unread)
+	}
+	// A run that continues an interrupted one does not call Confirm.
+	showChanges := sync.OnceFunc(func() { printChanges(e, saved) })
+	r.Confirm = func() error {
 		e.Progress(fmt.Sprintf("%s of the cluster %s is %s old, and has %s", found.Name, saved.Name(), cli.Age(saved.Time, time.Now()), describe(saved.State)))
-		if err := lookUpLayers(ctx, source, found, saved); err != nil {
-			e.Say("warning: %v", err)
+		showChanges()
+		if err := errors.Join(unread, lookUpLayers(ctx, source, found, saved)); err != nil {
+			e.SayWarning(err.Error())
 		}
 		warning := restoreWarning
 		if r.Copy {
@@ -51,24 +72,43 @@ func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place s
 		}
 		return confirm(e, strings.ReplaceAll(warning, "snapshot", "backup"), yes)
 	}
-	if err := r.Run(ctx, found.Files); err != nil {
+	if err := r.Run(ctx, saved); err != nil {
 		return err
 	}
+	showChanges()
 	if err := invite(ctx, e, r.Founder); err != nil {
 		return err
 	}
-	if err := checkNodesStore(ctx, r.Founder.Dir, r.Store); err != nil {
-		return err
+	if saved.LacksAdminKey(time.Now()) {
+		if err := printAdminKey(ctx, e, r.Founder.Dir); err != nil {
+			return err
+		}
 	}
-	// A run that continues an interrupted one has not called Confirm.
-	saved, err := backup.Parse(found.Files)
-	if err == nil {
-		err = lookUpLayers(ctx, source, found, saved)
+	incomplete := errors.Join(unread, saved.Changes.CheckWritten(), lookUpLayers(ctx, source, found, saved))
+	if incomplete != nil {
+		incomplete = fmt.Errorf("the cluster is restored, but %w", incomplete)
 	}
+	return errors.Join(checkNodesStore(ctx, r.Founder.Dir, r.Store), incomplete)
+}
+
+// printChanges prints what a restore keeps and loses.
+func printChanges(e *cli.Env, saved *backup.Contents) {
+	for _, paragraph := range saved.DescribeChanges() {
+		e.Progress(paragraph)
+	}
+	for _, warning := range saved.Changes.Warnings {
+		e.SayWarning(warning)
+	}
+}
+
+// printAdminKey creates an admin key for a restored cluster that has no valid one.
+func printAdminKey(ctx context.Context, e *cli.Env, dataDir string) error {
+	key, err := createAdminKey(ctx, dataDir, "restore")
 	if err != nil {
-		return fmt.Errorf("the cluster is restored, but %w", err)
+		return fmt.Errorf("the cluster is restored, but has no valid admin key: %w; run `ecsctl cluster admin-key`", err)
 	}
-	return nil
+	return e.Done(fmt.Sprintf("\nNo admin key of the backup is valid. This is a new one, which is not shown again:\n\n"+
+		"    export ECS_KEY=%s ECS_SECRET=%s", key.ID, key.Secret))
 }
 
 // lookUpLayers returns an error unless the store has all layers of a backup. It does not read them.

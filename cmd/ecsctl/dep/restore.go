@@ -18,8 +18,9 @@ import (
 func depRestore(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "restore FILE", Short: "Bring back a cluster that has lost all control nodes, from its newest backup", Args: cli.ExactlyOne(deploymentFile),
 		Long: "Bring a cluster back at the same address, from a backup in its bucket. All changes since that backup\n" +
-			"are lost, so the command shows its age and asks first. It refuses while a machine with a control\n" +
-			"node exists. Machines that run only an agent stay, and join the restored cluster.\n\n" +
+			"are lost, except the revocations, rotations and expiries in later backups. So the command shows its\n" +
+			"age and what to redo, and asks first. It refuses while a machine with a control node exists.\n" +
+			"Machines that run only an agent stay, and join the restored cluster.\n\n" +
 			"The command needs only FILE, the packages and the key for backups, which does not leave this\n" +
 			"machine. If there is no valid admin key beside FILE, it adds one to the cluster and saves it there.",
 		Example: "  ecsctl dep restore cluster.yaml --key ecs-backup.key"}
@@ -51,13 +52,23 @@ func depRestore(e *cli.Env) *cobra.Command {
 		if !r.Resumed {
 			e.Progress(fmt.Sprintf("%s was made %s ago, at %s", r.Backup.ID, cli.Age(r.Backup.Time, time.Now()), r.Backup.Time.UTC().Format(time.RFC3339)))
 		}
+		if r.Saved != nil {
+			for _, paragraph := range r.Saved.DescribeChanges() {
+				e.Progress(paragraph)
+			}
+			for _, warning := range r.Saved.Changes.Warnings {
+				e.SayWarning(warning)
+			}
+		}
 		var incomplete error
 		if len(r.Layers.Broken) > 0 {
 			e.Say("warning: %s", r.Layers.DescribeBroken())
 			incomplete = fmt.Errorf("the cluster is restored, but %s", r.Layers.DescribeBroken())
 		}
 		if !r.Resumed && !*yes && !*dryRun {
-			if err := confirm(e, d, "This restores the cluster "+d.Name+" without any change since then, including revocations of keys.", "restored"); err != nil {
+			warning := "This restores the cluster " + d.Name + " without any change since then, " +
+				"except the revocations, rotations and expiries that have reached a backup."
+			if err := confirm(e, d, warning, "restored"); err != nil {
 				return err
 			}
 		}

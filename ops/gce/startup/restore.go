@@ -31,6 +31,12 @@ func (in *instance) restore(ctx context.Context, daemon enroll.Daemon) (bool, er
 	}
 	in.say("waiting until `ecsctl dep restore` sends " + order.Backup + "; run that command again if it has ended")
 	restorer := backup.Restorer{Founder: enroll.Founder{Dir: enroll.ControlDir, Say: in.say}, Store: "gs://" + in.results}
-	err = mailbox.Receive(ctx, order, 2*time.Second, func(files []backupfile.File) error { return restorer.Run(ctx, files) })
+	err = mailbox.Receive(ctx, order, 2*time.Second, func(files []backupfile.File) error {
+		saved, err := backup.Parse(files)
+		if err != nil {
+			return err
+		}
+		return restorer.Run(ctx, saved)
+	})
 	return err == nil, err
 }

@@ -1,10 +1,13 @@
 package released
 
 import (
+	"bytes"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"ecs/control/state"
+	"ecs/internal/backupfile"
 	"ecs/internal/task"
 	"ecs/ops/backup"
 )
@@ -39,6 +42,33 @@ func TestTheBackupInTheStoreOpensWhole(t *testing.T) {
 		got, err := saved.CheckResults(t.Context(), store, 1<<30)
 		if err != nil || got.Missing+got.Unread+len(got.Damaged) > 0 || got.All == 0 {
 			t.Errorf("got the results %+v, want all of them: %v", got, err)
+		}
+	})
+}
+
+func TestTheBackupInTheStoreIsASourceOfRevocations(t *testing.T) {
+	eachSince(t, state.LogVersionBackups, func(t *testing.T, r release) {
+		dir, private := r.unpack(t), string(r.read(t, backupKey))
+		found, err := backup.Source{Place: storeURL(dir)}.Read(t.Context(), private)
+		must(t, "find and decrypt the backup", err)
+		newest, err := backup.Parse(found.Files)
+		must(t, "parse the backup", err)
+		var empty bytes.Buffer
+		first := state.NewStore(state.Limits{}).Copied(newest.State.Cluster(), time.Now())
+		must(t, "write a state from the beginning of the cluster", first.Archive(&empty, 1))
+		saved, err := backup.ReadSnapshot(&empty)
+		must(t, "read that state", err)
+		must(t, "use the seal key", saved.UseSealKey(backupfile.Get(found.Files, backupfile.Config+"/seal.key")))
+		store, _, err := backup.OpenStore(storeURL(dir), "")
+		must(t, "open the store", err)
+		must(t, "merge", saved.KeepRevocations(t.Context(), store, private))
+		for k := range newest.State.Keys() {
+			if got := saved.Restored().Key(k.ID); k.Counts() != (got == nil) {
+				t.Errorf("got %+v for %+v, want only the revoked keys", got, k)
+			}
+		}
+		if got := saved.Changes; len(got.Lost) == 0 || len(got.Warnings) > 0 {
+			t.Errorf("got %+v, want the secret and the schedule as lost", got)
 		}
 	})
 }
