@@ -155,6 +155,7 @@ func TestTheDashboardOffersAReadKeyNothingThatIsRefused(t *testing.T) {
 		a := s.serve(h.request(http.MethodGet, pages[i], ""))
 		if a.Code != http.StatusOK && pages[i] != missing {
 			t.Errorf("%s: got %d", pages[i], a.Code)
+			continue // an error page may link to ever new ones
 		}
 		for _, found := range post.FindAllStringSubmatch(a.Body.String(), -1) {
 			if found[1] != "/ui/sign-out" {
