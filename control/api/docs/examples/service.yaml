@@ -47,9 +47,9 @@ updateKey:
 getKey:
   - path: /v2/keys/$KEY_ID
     go: |
-      key, err := client.Key(ctx, os.Getenv("KEY_ID"))
+      found, err := client.Key(ctx, os.Getenv("KEY_ID"))
       CHECK
-      fmt.Println(key.Name, key.ExpiresAt)
+      fmt.Println(found.Name, found.ExpiresAt)
     answer: {id: *key, name: crawler, role: run, created_at: *now, expires_at: 2027-03-30T09:02:41.550Z, last_used: '2026-12-30'}
 
 rotateKey:
