@@ -57,9 +57,9 @@ rotateKey:
     body: overlap
     go: |
       rotation := api.KeyRotation{Overlap: api.Duration(time.Hour)}
-      key, err := client.RotateKey(ctx, os.Getenv("KEY_ID"), rotation)
+      rotated, err := client.RotateKey(ctx, os.Getenv("KEY_ID"), rotation)
       CHECK
-      fmt.Println(key.Secret)
+      fmt.Println(rotated.Secret)
     answer: {id: *key, name: crawler, role: run, secret: 5d1f0c7e9b3a48e2a6c4f08d17b9e352, created_at: *now, rotated_at: *now, rotated_by: *admin, overlap_until: 2026-12-30T10:02:41.550Z}
 
 getKeyDependents:
