@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bytes"
+	"testing"
 	"time"
 
 	"ecs/control/cluster/ca"
@@ -15,11 +16,15 @@ func (c *Cluster) signer(node string) *ca.Signer {
 	if c.opts.HasAuthority == nil || !c.opts.HasAuthority(node) {
 		return nil
 	}
+	return &ca.Signer{CA: c.ca, SealKey: c.sealKey}
+}
+
+func newAuthority(t *testing.T) *pki.CA {
 	authority, err := pki.NewCA("bubble", time.Now())
 	if err != nil {
-		c.T.Fatal(err)
+		t.Fatal(err)
 	}
-	return &ca.Signer{CA: authority, SealKey: c.sealKey}
+	return authority
 }
 
 // ReadBackup decrypts a backup in the cluster's object store.

@@ -61,17 +61,19 @@ func (cl *Client) As(key string) *api.Client {
 func (cl *Client) wholeAPI(key string) (*api.Client, error) {
 	var endpoints []string
 	for _, n := range cl.c.Controls {
-		endpoints = append(endpoints, fmt.Sprintf("http://%s:%d", n.host.Name(), httpPort))
+		endpoints = append(endpoints, n.URL())
 	}
-	return api.New(endpoints, key, "secret", api.WithTransport(cl.http.Transport))
+	return api.New(endpoints, key, Secret, api.WithTransport(cl.http.Transport))
 }
 
 func (cl *Client) close() { cl.http.CloseIdleConnections() }
 
 // API returns the Go client of the service for one control node. It does not repeat calls.
-func (cl *Client) API(node *Control) *api.Client {
-	client, err := api.New([]string{fmt.Sprintf("http://%s:%d", node.host.Name(), httpPort)}, "user", "secret",
-		api.WithTransport(cl.http.Transport), api.WithPatience(0))
+func (cl *Client) API(node *Control) *api.Client { return cl.APIAs(node, "user", Secret) }
+
+// APIAs is like API for another API key.
+func (cl *Client) APIAs(node *Control, key, secret string) *api.Client {
+	client, err := api.New([]string{node.URL()}, key, secret, api.WithTransport(cl.http.Transport), api.WithPatience(0))
 	if err != nil {
 		cl.c.T.Fatal(err)
 	}
@@ -88,11 +90,11 @@ func (cl *Client) Do(ctx context.Context, node *Control, method, path, key strin
 		}
 		reader = bytes.NewReader(text)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, fmt.Sprintf("http://%s:%d%s", node.host.Name(), httpPort, path), reader)
+	req, err := http.NewRequestWithContext(ctx, method, node.URL()+path, reader)
 	if err != nil {
 		return 0, err
 	}
-	req.SetBasicAuth(cl.User, "secret")
+	req.SetBasicAuth(cl.User, Secret)
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}

@@ -24,6 +24,7 @@ import (
 	"ecs/control/auth"
 	"ecs/internal/gossip"
 	"ecs/internal/objectstore"
+	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/test/simulation/memnet"
@@ -61,6 +62,8 @@ type Options struct {
 	Logs bool
 	// Audit receives the audit logs of all control nodes, one line per write.
 	Audit io.Writer
+	// RealKeys makes the control nodes check keys as in production, where otherwise any key is valid. The first is Admin.
+	RealKeys bool
 	// FirstKey stores a control node's first admin key. Nil: none is created.
 	FirstKey func(node string) auth.FirstKey
 	// Released reports whether a control node announces only the log version of release 1.0.0.
@@ -120,6 +123,7 @@ type Cluster struct {
 
 	gossip  []byte
 	sealKey []byte
+	ca      *pki.CA
 	running sync.WaitGroup
 	ctx     context.Context
 	watch   *witness
@@ -136,6 +140,7 @@ func Bubble(t *testing.T, o Options, f func(c *Cluster)) {
 		ctx, cancel := context.WithCancel(context.Background())
 		c := &Cluster{T: t, Net: memnet.New(o.Seed), Rand: rand.New(rand.NewPCG(o.Seed, 1)), opts: o, ctx: ctx,
 			gossip: make([]byte, 32), sealKey: make([]byte, 32), rings: make(map[string]*telemetry.Ring)}
+		c.ca = newAuthority(t)
 		c.watch = newWitness(c)
 		c.Client = newClient(c)
 		for i := range o.Controls {

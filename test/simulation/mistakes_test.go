@@ -17,17 +17,22 @@ const mistakenSeeds = "60"
 // TestSeededMistakesAreCaught builds the simulation with one deliberate mistake at a time
 // and expects it to fail. This shows that the checks can find violations.
 func TestSeededMistakesAreCaught(t *testing.T) {
-	for _, m := range []struct{ name, violation string }{
-		{"margin", "S5:"},
-		{"key", "S8:"},
-		{"once", "S6:"},
+	const tasks = "^Test(PromisesHoldUnderFaults|AProgramThatEndsSlowlyNeverOverlaps)$"
+	const keys = "^TestARefusedCredentialStaysRefused$"
+	for _, m := range []struct{ name, tests, violation string }{
+		{"margin", tasks, "S5:"},
+		{"key", tasks, "S8:"},
+		{"once", tasks, "S6:"},
+		{"merge", keys, "accepts a refused credential again"},
+		{"behind", keys, "accepts a refused credential again"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			overlay, err := mistake.Overlay(m.name, t.TempDir())
 			if err != nil {
 				t.Fatal(err)
 			}
-			cmd := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "^Test(PromisesHoldUnderFaults|AProgramThatEndsSlowlyNeverOverlaps)$", "-count=1", "-failfast", ".", "-seeds", mistakenSeeds)
+			cmd := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", m.tests,
+				"-count=1", "-failfast", ".", "-seeds", mistakenSeeds)
 			out, err := cmd.CombinedOutput()
 			if err == nil {
 				t.Fatalf("the simulation passed with the mistake %s", m.name)

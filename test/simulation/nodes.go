@@ -194,10 +194,7 @@ func (n *Control) Start() {
 	gossiping := c.gossipConfig(h, keys)
 	gossiping.Label = cmp.Or(n.label, gossiping.Label)
 	c.opts.Gossip(&gossiping)
-	var firstKey auth.FirstKey
-	if c.opts.FirstKey != nil {
-		firstKey = c.opts.FirstKey(h.Name())
-	}
+	authenticator, firstKey := c.authenticator(h.Name())
 	server, err := control.New(control.Config{
 		FirstKey: firstKey, Authority: c.signer(h.Name()),
 		ID: h.Name(), Name: h.Name(), Zone: n.zone, Version: "test", Cluster: "bubble", BootstrapExpect: expect,
@@ -207,7 +204,7 @@ func (n *Control) Start() {
 		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: gossiping,
 		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval,
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
-		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: measure.Discard(),
+		Seal: box, Auth: authenticator, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: measure.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
 		ScheduleClock: func() time.Time { return c.opts.ScheduleClock(h.Name()) },
 		Objects:       objects.Config{Store: c.storeOf(h.Name()), URL: "memory://"},
@@ -449,6 +446,9 @@ func (anyone) Changed() (<-chan struct{}, time.Duration) { return nil, 0 }
 
 // Name returns the node's host name, which is also its id.
 func (n *Control) Name() string { return n.host.Name() }
+
+// URL returns the address of the node's HTTP API.
+func (n *Control) URL() string { return fmt.Sprintf("http://%s:%d", n.Name(), httpPort) }
 
 // Snapshot returns this control node's current copy of the replicated state.
 func (n *Control) Snapshot() *state.Snapshot { return n.server.Snapshot() }

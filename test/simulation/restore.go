@@ -21,6 +21,15 @@ func (n *Control) Backup() Backup {
 	return Backup{n.Snapshot(), term}
 }
 
+// HasSnapshot reports whether a node without Options.Disk would start from a snapshot of its state.
+func (n *Control) HasSnapshot() bool {
+	all, err := n.stores.Snapshots.List()
+	if err != nil {
+		n.c.T.Fatal(err)
+	}
+	return len(all) > 0
+}
+
 // Restore returns a control node on a new machine, with the state of a backup and the cluster's
 // keys and settings. It is not started, and is none of the cluster's Controls.
 func (c *Cluster) Restore(b Backup) *Control {

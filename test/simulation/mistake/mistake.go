@@ -23,6 +23,10 @@ var mistakes = map[string][]edit{
 	"once": {{"control/state/ending.go", `t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce ||`, `t.StopAs != "" ||`}},
 	// The log does not check idempotency keys, so two control nodes can both accept a new key.
 	"key": {{"control/state/apply_task.go", `if cmd.Task.Key != "" {`, `if false {`}},
+	// A restore ignores the revocations and rotations in newer backups.
+	"merge": {{"control/state/restored_keys.go", "s.amend(m, now)", ""}},
+	// A node that has just started trusts the keys of its last snapshot.
+	"behind": {{"control/auth/keyring.go", "return k.record != nil && !k.record.CaughtUp()", "return false"}},
 	// Reports are accepted with the ID of an earlier attempt, and from any node.
 	"token": {
 		{"control/state/change.go", "live == nil || live.AttemptID(t.ID) != id {", "live == nil {"},
