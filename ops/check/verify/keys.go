@@ -10,6 +10,8 @@ import (
 	"ecs/proto/api"
 )
 
+var errNoKey = fmt.Errorf("%w: no key was created", ErrSkipped)
+
 // keyChecks create an API key, use it, change it and revoke it.
 type keyChecks struct {
 	caller
@@ -42,19 +44,17 @@ func (s *keyChecks) makeKey(ctx context.Context) error {
 	if got.ID == "" || got.Secret == "" || got.Role != api.RoleRun {
 		return fmt.Errorf("got key %q of role %q, want one of role run with its secret", got.ID, got.Role)
 	}
-	s.key = got.ID
-	theirs := s.caller
-	theirs.Key, theirs.Secret = got.ID, got.Secret
+	s.key, s.secret = got.ID, got.Secret
+	theirs := s.asCreated()
 	_, err := theirs.want(ctx, http.StatusOK, nil, http.MethodGet, "/v2/tasks", "")
 	_, refused := theirs.want(ctx, http.StatusForbidden, nil, http.MethodGet, "/v2/keys", "")
-	s.secret = got.Secret
 	return errors.Join(err, refused)
 }
 
 // updateKey changes a limit of the key that makeKey has created.
 func (s *keyChecks) updateKey(ctx context.Context) error {
 	if s.key == "" {
-		return fmt.Errorf("%w: no key was created", ErrSkipped)
+		return errNoKey
 	}
 	var got api.Key
 	a, err := s.want(ctx, http.StatusOK, &got, http.MethodPatch, "/v2/keys/"+s.key, `{"rate":50}`)
@@ -67,10 +67,58 @@ func (s *keyChecks) updateKey(ctx context.Context) error {
 	return err
 }
 
+// rotateKey gives the created key a new secret, and checks that the old one has ended.
+func (s *keyChecks) rotateKey(ctx context.Context) error {
+	if s.key == "" {
+		return errNoKey
+	}
+	var got api.Key
+	err := s.wantIfOffered(ctx, http.StatusOK, &got, http.MethodPost, "/v2/keys/"+s.key+"/rotate", "")
+	if err != nil {
+		return err
+	}
+	_, err = s.asCreated().want(ctx, http.StatusUnauthorized, nil, http.MethodGet, "/v2/tasks", "")
+	s.secret = got.Secret
+	return err
+}
+
+// getKey has the created key ask for itself.
+func (s *keyChecks) getKey(ctx context.Context) error {
+	if s.key == "" {
+		return errNoKey
+	}
+	var got api.Key
+	err := s.asCreated().wantIfOffered(ctx, http.StatusOK, &got, http.MethodGet, "/v2/keys/"+s.key, "")
+	if err == nil && (got.ID != s.key || got.Secret != "") {
+		return fmt.Errorf("got key %s, want %s without its secret", got.ID, s.key)
+	}
+	return err
+}
+
+// dependents checks that the created key, which has submitted nothing, has no work.
+func (s *keyChecks) dependents(ctx context.Context) error {
+	if s.key == "" {
+		return errNoKey
+	}
+	var got api.KeyDependents
+	err := s.wantIfOffered(ctx, http.StatusOK, &got, http.MethodGet, "/v2/keys/"+s.key+"/dependents", "")
+	if err == nil && got.Work != (api.StoppedWork{}) {
+		return fmt.Errorf("got the work %+v, want none", got.Work)
+	}
+	return err
+}
+
+// asCreated returns a caller with the created key.
+func (s *keyChecks) asCreated() caller {
+	theirs := s.caller
+	theirs.Key, theirs.Secret = s.key, s.secret
+	return theirs
+}
+
 // revokeKey revokes the created key and checks that it is refused from then on.
 func (s *keyChecks) revokeKey(ctx context.Context) error {
 	if s.key == "" {
-		return fmt.Errorf("%w: no key was created", ErrSkipped)
+		return errNoKey
 	}
 	var got api.Key
 	if _, err := s.want(ctx, http.StatusOK, &got, http.MethodDelete, "/v2/keys/"+s.key, ""); err != nil {
@@ -79,8 +127,6 @@ func (s *keyChecks) revokeKey(ctx context.Context) error {
 	if got.ID != s.key || got.RevokedAt.IsZero() || got.Secret != "" {
 		return fmt.Errorf("got key %s revoked at %v, want %s revoked now", got.ID, got.RevokedAt, s.key)
 	}
-	theirs := s.caller
-	theirs.Key, theirs.Secret = s.key, s.secret
-	_, err := theirs.want(ctx, http.StatusUnauthorized, nil, http.MethodGet, "/v2/tasks", "")
+	_, err := s.asCreated().want(ctx, http.StatusUnauthorized, nil, http.MethodGet, "/v2/tasks", "")
 	return err
 }

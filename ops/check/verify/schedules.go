@@ -55,7 +55,12 @@ func (s *scheduleChecks) adopt(ctx context.Context) error {
 	if !s.stored {
 		return fmt.Errorf("%w: no schedule was stored", ErrSkipped)
 	}
-	return s.wantIfOffered(ctx, http.StatusOK, new(api.Schedule), http.MethodPost, "/v2/schedules/"+s.name+"/adopt", "")
+	var got api.Schedule
+	err := s.wantIfOffered(ctx, http.StatusOK, &got, http.MethodPost, "/v2/schedules/"+s.name+"/adopt", "")
+	if err == nil && got.Name != s.name {
+		return fmt.Errorf("got the schedule %q, want %s", got.Name, s.name)
+	}
+	return err
 }
 
 func (s *scheduleChecks) start(ctx context.Context) error {

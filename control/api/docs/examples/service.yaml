@@ -49,8 +49,8 @@ getKey:
     go: |
       found, err := client.Key(ctx, os.Getenv("KEY_ID"))
       CHECK
-      fmt.Println(found.Name, found.ExpiresAt)
-    answer: {id: *key, name: crawler, role: run, created_at: *now, expires_at: 2027-03-30T09:02:41.550Z, last_used: '2026-12-30'}
+      fmt.Println(found.Name, found.Role)
+    answer: {id: *key, name: crawler, role: run, created_at: *now}
 
 rotateKey:
   - path: /v2/keys/$KEY_ID/rotate
@@ -67,8 +67,8 @@ getKeyDependents:
     go: |
       dependents, err := client.KeyDependents(ctx, os.Getenv("KEY_ID"))
       CHECK
-      fmt.Println(dependents.Schedules, dependents.Secrets)
-    answer: {work: {tasks: 2, batches: 0, webhooks: 0}, schedules: [prices], secrets: [SHOP_TOKEN]}
+      fmt.Println(dependents.Work.Tasks, dependents.Schedules)
+    answer: {work: {tasks: 2, batches: 0, webhooks: 0}}
 
 revokeKey:
   - path: /v2/keys/$KEY_ID
