@@ -138,3 +138,16 @@ func TestARestoredClusterAwaitsItsOwnBackup(t *testing.T) {
 	w.must(state.AdvanceBackup{ID: "restored", Index: saved, Complete: true})
 	w.wantPending(state.CauseAdmins)
 }
+
+// The newest backup may be the only one with a revocation.
+func TestTheRemovalOfTheNewestBackupIsPending(t *testing.T) {
+	w := imageWorld(t)
+	w.must(setBackupKey)
+	for _, id := range []string{"first", "second", "third"} {
+		w.backUp(id, state.BackupInStore)
+	}
+	w.must(state.ForgetBackups{IDs: []string{"first"}})
+	w.wantPending()
+	w.must(state.ForgetBackups{IDs: []string{"third"}})
+	w.wantPending(state.CauseAdmins)
+}

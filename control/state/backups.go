@@ -178,6 +178,9 @@ func (cmd ForgetBackups) apply(c *change) Outcome {
 	if cmd.Failure != "" && c.logVersion >= LogVersionBackups {
 		c.backups.Failure = cmd.Failure
 	}
+	if newest, ok := c.backups.Newest(BackupInStore); ok && slices.Contains(cmd.IDs, newest.ID) {
+		c.awaitBackup(CauseAdmins) // no other backup may have the last revocations
+	}
 	var kept []Backup
 	for _, b := range c.backups.All {
 		if cmd.ReleaseResults && c.logVersion >= LogVersionFullStore {
