@@ -178,9 +178,7 @@ func (cmd ForgetBackups) apply(c *change) Outcome {
 	if cmd.Failure != "" && c.logVersion >= LogVersionBackups {
 		c.backups.Failure = cmd.Failure
 	}
-	if newest, ok := c.backups.Newest(BackupInStore); ok && slices.Contains(cmd.IDs, newest.ID) {
-		c.awaitBackup(CauseAdmins) // no other backup may have the last revocations
-	}
+	newest, hadBackup := c.backups.Newest(BackupInStore)
 	var kept []Backup
 	for _, b := range c.backups.All {
 		if cmd.ReleaseResults && c.logVersion >= LogVersionFullStore {
@@ -193,6 +191,9 @@ func (cmd ForgetBackups) apply(c *change) Outcome {
 		}
 	}
 	c.backups.All = kept
+	if hadBackup && !c.backups.Has(newest.ID) {
+		c.awaitBackup(CauseAdmins) // it may have been the only backup with the last revocations
+	}
 	c.releaseFolders()
 	return Outcome{}
 }

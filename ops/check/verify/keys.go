@@ -109,10 +109,10 @@ func (s *keyChecks) dependents(ctx context.Context) error {
 }
 
 // asCreated returns a caller with the created key.
-func (s *keyChecks) asCreated() caller {
+func (s *keyChecks) asCreated() *caller {
 	theirs := s.caller
 	theirs.Key, theirs.Secret = s.key, s.secret
-	return theirs
+	return &theirs
 }
 
 // revokeKey revokes the created key and checks that it is refused from then on.
