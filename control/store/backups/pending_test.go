@@ -143,3 +143,16 @@ func TestAPendingChangeEndsThePaceOfABackup(t *testing.T) {
 		}
 	})
 }
+
+func TestARestoredClusterOfAnOlderLogVersionMakesItsOwnBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, state.LogVersionKeyLifetimes-1)
+		n.backUp()
+		restored := n.Recovered(1000, "recovery").Index()
+		n.runFor(10 * time.Minute)
+		own := where(n.Snapshot().Backups().All, func(b state.Backup) bool { return b.To >= restored })
+		if len(own) != 1 {
+			t.Errorf("got the backups %+v, want one", own)
+		}
+	})
+}

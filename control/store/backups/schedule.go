@@ -71,6 +71,10 @@ func (s *Service) Run(ctx context.Context) error {
 		case !isTurn || inProgress(all, time.Now()):
 		case due(all, policy, time.Now()):
 			begins = true
+		case last.To < s.cfg.State.Snapshot().RecoveredAt():
+			// A sweep deletes the backups from which a restore has taken revocations, and older log versions record
+			// no pending change for that.
+			begins = true
 		case last.Missing:
 			begins = lost.Allow()
 		case s.canImproveOn(last):
