@@ -29,7 +29,8 @@ func newLeak(t *testing.T) *leak {
 	l.leaked = l.newKey("--role run --team crawl --name leaked")
 	l.mate = l.newKey("--role run --team crawl --name mate")
 	m.must(l.here + l.leaked + "echo old | ecsctl secrets set TOKEN\n" +
-		"ecsctl run --name nightly --schedule '0 3 * * *' --secret TOKEN " + images.Busybox + " env")
+		"ecsctl run --name nightly --schedule '0 3 * * *' --secret TOKEN " + images.Busybox + " env\n" +
+		"ecsctl run -d --name miner " + images.Busybox + " env") // it waits, because there is no agent
 	m.must(l.here + l.admin + `ecsctl cluster backup now; ecsctl cluster snapshot state.snapshot
 		grep -o 'age1.*' etc/backup.key >pub; ecsctl cluster backup --public-key pub --dir files --data-dir data`)
 	l.backup = strings.TrimSpace(m.must("basename $(ls -t " + m.in("store/*/backups/*") + " | head -1) .json"))
@@ -45,7 +46,13 @@ func newLeak(t *testing.T) *leak {
 // newKey creates an API key, and returns the line that exports it.
 func (l *leak) newKey(flags string) string {
 	l.t.Helper()
-	said := l.must(l.here + l.admin + "ecsctl keys create " + flags + " 2>/dev/null")
+	return l.exported("ecsctl keys create " + flags)
+}
+
+// exported has the admin run a command that prints an API key, and returns the line that exports it.
+func (l *leak) exported(command string) string {
+	l.t.Helper()
+	said := l.must(l.here + l.admin + command + " 2>/dev/null")
 	key, secret, _ := strings.Cut(strings.TrimSpace(said), ":")
 	return "export ECS_KEY=" + key + " ECS_SECRET=" + secret + "\n"
 }
@@ -68,6 +75,9 @@ func TestARestoreUndoesNoRevocation(t *testing.T) {
 	firstAdmin := l.admin
 	l.admin = l.newKey("--role admin --name successor")
 	l.must(l.here + firstAdmin + "first=$ECS_KEY\n" + l.admin + "ecsctl keys revoke $first")
+	l.must(l.here + l.admin + "ecsctl keys revoke --stop leaked")
+	beforeRotation := l.mate
+	l.mate = l.exported("ecsctl keys rotate mate")
 	l.lose()
 
 	said := fresh.says(fresh.restore("--yes --backup "+l.backup+" "+l.store+l.key), "secrets and schedules are from 20",
@@ -75,6 +85,8 @@ func TestARestoreUndoesNoRevocation(t *testing.T) {
 	there := printed(said, "export ECS_ENDPOINT") + "\n"
 	fresh.refused(there+l.leaked+"ecsctl secrets ls", "ECS_SECRET")
 	fresh.refused(there+firstAdmin+"ecsctl keys ls", "ECS_SECRET")
+	fresh.refused(there+beforeRotation+"ecsctl secrets ls", "ECS_SECRET")
+	fresh.says(there+l.mate+"ecsctl tasks show miner", "its key was revoked")
 	fresh.refused(there+l.mate+"ecsctl schedules start nightly", "revoked")
 	_, newAdmin, _ := strings.Cut(said, "No admin key")
 	fresh.says(there+printed(newAdmin, "export ECS_KEY")+"\necsctl keys ls", "restore")
