@@ -64,6 +64,9 @@ type Catalog struct {
 
 func (c Catalog) dir() string { return c.Cluster + "/" + CatalogFolder + "/" }
 
+// EntryName returns the name of the object with the Entry of a backup.
+func (c Catalog) EntryName(id string) string { return c.dir() + id + entrySuffix }
+
 // Add lists a backup whose stream is complete.
 func (c Catalog) Add(ctx context.Context, e Entry) error {
 	ctx, cancel := context.WithTimeout(ctx, requestWithin)
@@ -72,7 +75,7 @@ func (c Catalog) Add(ctx context.Context, e Entry) error {
 	if err != nil {
 		return err
 	}
-	return c.Store.Create(ctx, c.dir()+e.ID+entrySuffix, text)
+	return c.Store.Create(ctx, c.EntryName(e.ID), text)
 }
 
 // Checksum returns what Catalog.Checksum finds after Add. stream is a SHA-256 hash of the backup's stream, and is
@@ -104,7 +107,7 @@ func checksumOf(stream hash.Hash, entry []byte) string {
 func (c Catalog) Remove(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestWithin)
 	defer cancel()
-	return c.Store.Delete(ctx, c.dir()+id+entrySuffix)
+	return c.Store.Delete(ctx, c.EntryName(id))
 }
 
 // Get returns the entry of a backup. The error is objectstore.ErrNotFound, objectstore.ErrDamaged, or one of a store that fails.
@@ -123,7 +126,7 @@ func (c Catalog) Get(ctx context.Context, id string) (e Entry, err error) {
 func (c Catalog) read(ctx context.Context, id string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestWithin)
 	defer cancel()
-	content, err := c.Store.Read(ctx, c.dir()+id+entrySuffix, 0, maxEntry)
+	content, err := c.Store.Read(ctx, c.EntryName(id), 0, maxEntry)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -65,11 +66,21 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// lostChanges lists the keys, secrets, registry credentials and schedules in which a later state differs.
+// lostChanges lists the keys, secrets, registry credentials, schedules and settings in which a later state differs.
 func lostChanges(own, later *state.Snapshot) (lost []string) {
 	for k := range later.Keys() {
-		if k.Counts() && own.Key(k.ID) == nil {
+		switch old := own.Key(k.ID); {
+		case !k.Counts():
+		case old == nil:
 			lost = append(lost, fmt.Sprintf("API key %q (%s) was created", k.Name, k.ID))
+		case old.Limits != k.Limits || !old.Ceilings.Equal(&k.Ceilings):
+			lost = append(lost, fmt.Sprintf("API key %q (%s) got other quotas or permissions", k.Name, k.ID))
+		}
+	}
+	before, after := own.Settings().Set, later.Settings().Set
+	for _, name := range union(slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after))) {
+		if before[name].Value != after[name].Value {
+			lost = append(lost, fmt.Sprintf("setting %q was changed", name))
 		}
 	}
 	secrets := differences(own.Secrets().All(), later.Secrets().All(),

@@ -79,6 +79,9 @@ func Restore(dataDir string, self Identity, raftAddr string, saved *Contents, lo
 	if _, isCopy := clusterfiles.OfCopy(dataDir); isCopy {
 		return nil, usage.Errorf("%s contains a copy from a drill: stop its control node and empty that directory first", dataDir)
 	}
+	if err := saved.checkNode(self.id); err != nil {
+		return nil, err
+	}
 	var record bytes.Buffer
 	if err := saved.Restored().Write(&record); err != nil {
 		return nil, err
@@ -115,8 +118,20 @@ func ReadSurvivor(dataDir string, log *slog.Logger) (*Contents, error) {
 // Recover is like Restore, but takes the state that the control node has on its own disk. Of saved it takes only the
 // revocations, because the node may have run since ReadSurvivor.
 func Recover(dataDir, id string, saved *Contents, log *slog.Logger) ([]string, error) {
+	if err := saved.checkNode(id); err != nil {
+		return nil, err
+	}
 	if err := becomeOwner(dataDir); err != nil {
 		return nil, err
 	}
 	return recoverLog(dataDir, id, saved.Restored(), log)
+}
+
+// checkNode refuses a control node whose certificates another backup revokes, because no control node could join it.
+func (c *Contents) checkNode(id string) error {
+	if c.State.RevokedNode(id) != nil || c.Restored().RevokedNode(id) == nil {
+		return nil
+	}
+	return usage.Errorf("nothing was changed, because the certificates of the control node %s were revoked: "+
+		"use another control node, or restore a backup, which issues a new certificate", id)
 }

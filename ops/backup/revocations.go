@@ -62,7 +62,7 @@ func (c *Contents) listIncarnations(ctx context.Context, store objectstore.Store
 		case err == nil:
 			all = append(all, e)
 		case !isDamage(err):
-			return nil, fmt.Errorf("read the description of %s: %w", id, err)
+			return nil, unreadable(catalog.Cluster, id, err)
 		case !c.State.Backups().Has(id):
 			c.Changes.warn("the description of %s cannot be used: %v; revocations that only it has are unknown", id, err)
 		}
@@ -97,7 +97,7 @@ func (c *Contents) mergeNewest(
 		_, other, err := decryptEntry(watched, e, private)
 		_ = content.Close() // It was only read.
 		if watched.failure != nil {
-			return false, fmt.Errorf("read %s: %w", e.ID, watched.failure)
+			return false, unreadable(e.Cluster, e.ID, watched.failure)
 		}
 		if err == nil && !c.sameKeys(other) {
 			err = fmt.Errorf("%s has another CA or seal key than this cluster", e.ID)
@@ -135,6 +135,12 @@ func (c *Contents) merge(other *Contents, later bool) {
 	if later {
 		c.Changes.Lost = union(c.Changes.Lost, lostChanges(c.Restored(), other.State))
 	}
+}
+
+// unreadable names a way out, because one backup with a bad sector would otherwise prevent every restore.
+func unreadable(cluster, id string, why error) error {
+	return fmt.Errorf("read %s: %w. If only this backup stays unreadable, move the object %s out of the store "+
+		"to do without its revocations", id, why, backupfile.Catalog{Cluster: cluster}.EntryName(id))
 }
 
 func isDamage(err error) bool {

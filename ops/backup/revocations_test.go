@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -179,21 +180,66 @@ func TestAnUnusableBackupIsSkippedWithAWarning(t *testing.T) {
 	}
 }
 
+// fail makes all requests for an object fail with io.ErrClosedPipe.
+func (h *history) fail(object string) {
+	h.objects.Fail(func(_ context.Context, _, name string) error {
+		if name == object {
+			return io.ErrClosedPipe
+		}
+		return nil
+	})
+}
+
 func TestAFailingStoreIsNotTakenForDamage(t *testing.T) {
 	for _, failing := range []string{"live/backups/", "live/backups/backup-2.json", "live/backup-2/backup.000000"} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHistory(t)
 			h.backUp(state.RevokeKey{ID: "a"})
 			saved := h.read(h.first)
-			h.objects.Fail(func(_ context.Context, _, name string) error {
-				if name == failing {
-					return io.ErrClosedPipe
-				}
-				return nil
-			})
+			h.fail(failing)
 			if err := saved.KeepRevocations(t.Context(), &h.objects, h.private); !errors.Is(err, io.ErrClosedPipe) {
 				t.Errorf("%s: got %v and %+v, want the store's error", failing, err, saved.Changes)
 			}
 		})
 	}
+}
+
+func TestARestoreListsChangedQuotasAndSettings(t *testing.T) {
+	h := newHistory(t)
+	limited := access.Key{ID: "a", Ceilings: access.Ceilings{Running: 1}}
+	h.backUp(state.UpdateKey{Key: limited, Fields: []string{access.FieldRunning}},
+		state.ChangeSettings{Set: map[string]string{"allow_public_ports": "false"}})
+	want := []string{`API key "a" (a) got other quotas or permissions`, `setting "allow_public_ports" was changed`}
+	if got := h.restore(h.first, "").Changes.Lost; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestTheErrorForAnUnreadableBackupNamesAWayOut(t *testing.T) {
+	const entry = "live/backups/backup-2.json"
+	for _, failing := range []string{entry, "live/backup-2/backup.000000"} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHistory(t)
+			h.backUp(state.RevokeKey{ID: "a"})
+			h.fail(failing)
+			err := h.read(h.first).KeepRevocations(t.Context(), &h.objects, h.private)
+			if !strings.Contains(fmt.Sprint(err), "move the object "+entry) {
+				t.Errorf("%s: got %v, want the advice to move %s", failing, err, entry)
+			}
+		})
+	}
+}
+
+func TestANodeWhoseCertificatesWereRevokedLaterIsRefused(t *testing.T) {
+	h := newHistory(t)
+	h.backUp(state.RevokeCertificate{Certificate: access.Revoked{Node: "c1"}})
+	saved, log := h.restore(h.first, ""), slog.New(slog.DiscardHandler)
+	_, restoring := Restore(t.TempDir(), Identity{id: "c1"}, "127.0.0.1:1", saved, log)
+	_, recovering := Recover(t.TempDir(), "c1", saved, log)
+	for _, err := range []error{restoring, recovering} {
+		if !strings.Contains(fmt.Sprint(err), "c1 were revoked") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	}
+
 }

@@ -79,11 +79,15 @@ func (f *sourceFlags) keepRevocations(ctx context.Context, url string, saved *ba
 	if err == nil {
 		err = saved.KeepRevocations(ctx, store, f.private)
 	}
-	if err != nil {
-		return fmt.Errorf("later revocations could not be read from %s: %w. This command takes "+
-			"--object-store-credentials if the store needs them, and --object-store if it has moved", url, err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	err = fmt.Errorf("later revocations could not be read from %s: %w", url, err)
+	if f.InStore() { // the backup has just been read from there
+		return err
+	}
+	return fmt.Errorf("%w. This command takes --object-store-credentials if the store needs them, "+
+		"and --object-store if it has moved", err)
 }
 
 // checkLayers opens the store with the objects of a backup, and calls CheckLayers.
