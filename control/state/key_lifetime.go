@@ -39,7 +39,10 @@ func (cmd RotateKey) apply(c *change) Outcome {
 	}
 	k := *old
 	k.Hash = cmd.Hash
-	k.Rotation = access.Rotation{RotatedAt: c.nowAfter(old.RotatedAt), RotatedBy: cmd.By}
+	k.Rotation = access.Rotation{RotatedAt: c.nowAfter(old.RotatedAt), RotatedBy: cmd.By, RotatedByOther: cmd.By}
+	if cmd.By == cmd.ID {
+		k.RotatedByOther = old.RotatedByOther
+	}
 	if cmd.Overlap > 0 {
 		k.FormerHash, k.FormerUntil = old.Hash, c.now.Add(cmd.Overlap)
 	}

@@ -29,6 +29,9 @@ func (e Expiry) ExpiredAt(now time.Time) bool {
 type Rotation struct {
 	RotatedAt time.Time // rises with each rotation, even if a clock is set back
 	RotatedBy string    // a key
+	// RotatedByOther is the last key other than this one that has rotated it. Its holder may know the present secret,
+	// because that holder can have made the key's own rotations since.
+	RotatedByOther string
 	// FormerHash is the hash of the replaced secret, which is valid before FormerUntil. Both are zero once a leader has
 	// seen that time pass.
 	FormerHash  string

@@ -47,7 +47,7 @@ func keysKnownTo(sn *state.Snapshot, holder *access.Key) (known []api.DependentK
 	madeBy := make(map[string][]*access.Key)
 	for k := range sn.Keys() {
 		madeBy[k.CreatedBy] = append(madeBy[k.CreatedBy], k)
-		madeBy[k.RotatedBy] = append(madeBy[k.RotatedBy], k)
+		madeBy[k.RotatedByOther] = append(madeBy[k.RotatedByOther], k)
 	}
 	seen := map[string]bool{holder.ID: true}
 	for queue := []string{holder.ID}; len(queue) > 0; queue = queue[1:] {

@@ -21,7 +21,7 @@ func FromKey(k *access.Key) *ecsv1.APIKey {
 		RevokedAt: FromTime(k.RevokedAt), RevokedBy: k.RevokedBy, Ceilings: fromCeilings(&k.Ceilings),
 		Stopped: k.Stopped, LastUsed: FromTime(k.LastUsed),
 		ExpiresAt: FromTime(k.ExpiresAt), ExpirySetAt: FromTime(k.ExpirySetAt), Expired: k.Expired,
-		RotatedAt: FromTime(k.RotatedAt), RotatedBy: k.RotatedBy,
+		RotatedAt: FromTime(k.RotatedAt), RotatedBy: k.RotatedBy, RotatedByOther: k.RotatedByOther,
 		FormerHash: k.FormerHash, FormerUntil: FromTime(k.FormerUntil),
 	}
 }
@@ -40,7 +40,7 @@ func ToKey(m *ecsv1.APIKey) *access.Key {
 		Expiry: access.Expiry{ExpiresAt: ToTime(m.GetExpiresAt()), ExpirySetAt: ToTime(m.GetExpirySetAt()),
 			Expired: m.GetExpired()},
 		Rotation: access.Rotation{RotatedAt: ToTime(m.GetRotatedAt()), RotatedBy: m.GetRotatedBy(),
-			FormerHash: m.GetFormerHash(), FormerUntil: ToTime(m.GetFormerUntil())},
+			RotatedByOther: m.GetRotatedByOther(), FormerHash: m.GetFormerHash(), FormerUntil: ToTime(m.GetFormerUntil())},
 	}
 }
 

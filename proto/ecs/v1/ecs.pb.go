@@ -9063,17 +9063,18 @@ type APIKey struct {
 	Team        string                 `protobuf:"bytes,80,opt,name=team,proto3" json:"team,omitempty"`         // since rules 5: the team that owns the key's tasks; empty: the key itself
 	Ceilings    *Ceilings              `protobuf:"bytes,81,opt,name=ceilings,proto3" json:"ceilings,omitempty"` // since rules 5; all keys of a team have the same
 	// Since log version 10; package access explains the fields.
-	ExpiresAt     int64  `protobuf:"varint,330,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	ExpirySetAt   int64  `protobuf:"varint,331,opt,name=expiry_set_at,json=expirySetAt,proto3" json:"expiry_set_at,omitempty"`
-	Expired       bool   `protobuf:"varint,332,opt,name=expired,proto3" json:"expired,omitempty"`
-	RotatedAt     int64  `protobuf:"varint,333,opt,name=rotated_at,json=rotatedAt,proto3" json:"rotated_at,omitempty"`
-	RotatedBy     string `protobuf:"bytes,334,opt,name=rotated_by,json=rotatedBy,proto3" json:"rotated_by,omitempty"`
-	FormerHash    string `protobuf:"bytes,335,opt,name=former_hash,json=formerHash,proto3" json:"former_hash,omitempty"`
-	FormerUntil   int64  `protobuf:"varint,336,opt,name=former_until,json=formerUntil,proto3" json:"former_until,omitempty"`
-	Stopped       bool   `protobuf:"varint,337,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	LastUsed      int64  `protobuf:"varint,338,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ExpiresAt      int64  `protobuf:"varint,330,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	ExpirySetAt    int64  `protobuf:"varint,331,opt,name=expiry_set_at,json=expirySetAt,proto3" json:"expiry_set_at,omitempty"`
+	Expired        bool   `protobuf:"varint,332,opt,name=expired,proto3" json:"expired,omitempty"`
+	RotatedAt      int64  `protobuf:"varint,333,opt,name=rotated_at,json=rotatedAt,proto3" json:"rotated_at,omitempty"`
+	RotatedBy      string `protobuf:"bytes,334,opt,name=rotated_by,json=rotatedBy,proto3" json:"rotated_by,omitempty"`
+	FormerHash     string `protobuf:"bytes,335,opt,name=former_hash,json=formerHash,proto3" json:"former_hash,omitempty"`
+	FormerUntil    int64  `protobuf:"varint,336,opt,name=former_until,json=formerUntil,proto3" json:"former_until,omitempty"`
+	Stopped        bool   `protobuf:"varint,337,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	LastUsed       int64  `protobuf:"varint,338,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
+	RotatedByOther string `protobuf:"bytes,339,opt,name=rotated_by_other,json=rotatedByOther,proto3" json:"rotated_by_other,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *APIKey) Reset() {
@@ -9258,6 +9259,13 @@ func (x *APIKey) GetLastUsed() int64 {
 		return x.LastUsed
 	}
 	return 0
+}
+
+func (x *APIKey) GetRotatedByOther() string {
+	if x != nil {
+		return x.RotatedByOther
+	}
+	return ""
 }
 
 // Ceilings limit the tasks of one owner. 0 and absent mean no limit.
@@ -19432,7 +19440,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\askipped\x18\a \x03(\tR\askipped\"<\n" +
 	"\fGossipHolder\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xfd\x04\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xa8\x05\n" +
 	"\x06APIKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -19464,7 +19472,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"formerHash\x12\"\n" +
 	"\fformer_until\x18\xd0\x02 \x01(\x03R\vformerUntil\x12\x19\n" +
 	"\astopped\x18\xd1\x02 \x01(\bR\astopped\x12\x1c\n" +
-	"\tlast_used\x18\xd2\x02 \x01(\x03R\blastUsed\"\xf9\x02\n" +
+	"\tlast_used\x18\xd2\x02 \x01(\x03R\blastUsed\x12)\n" +
+	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\"\xf9\x02\n" +
 	"\bCeilings\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\x03R\arunning\x12\x1b\n" +
 	"\tmilli_cpu\x18\x02 \x01(\x03R\bmilliCpu\x12\x16\n" +
