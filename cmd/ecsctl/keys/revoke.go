@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 		Example: "  ecsctl keys revoke --dry-run crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"}
 	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, and drop their webhooks; those of its team's other keys continue")
 	dryRun := c.Flags().Bool("dry-run", false, "only list what depends on the key")
+	var isLastAdmin bool
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
 		k, err := findKey(ctx, client, args[0])
 		if err != nil {
@@ -27,7 +29,8 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 			if k.Dependents, err = client.KeyDependents(ctx, k.ID); err != nil {
 				return nil, fmt.Errorf("list what depends on key %s: %w", args[0], explainOldCluster(err))
 			}
-			return k, nil
+			isLastAdmin, err = isOnlyAdmin(ctx, client, k)
+			return k, err
 		}
 		revoke := client.RevokeKey
 		if *stop {
@@ -41,6 +44,8 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 		switch id, s := cli.Cell(k.ID), k.Stopped; {
 		case *dryRun && !k.RevokedAt.IsZero():
 			fmt.Fprintf(e.Stdout, "%s is already revoked\n", id)
+		case isLastAdmin:
+			fmt.Fprintf(e.Stdout, "%s is the only admin key, so create another one before you revoke it\n", id)
 		case *dryRun:
 			fmt.Fprintf(e.Stdout, "%s would be revoked; nothing was changed\n", id)
 		case s != nil:
@@ -60,6 +65,19 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 		}
 		return nil
 	})
+}
+
+// isOnlyAdmin reports whether the cluster would refuse to revoke a key because no other admin key is valid.
+func isOnlyAdmin(ctx context.Context, client *api.Client, k *api.Key) (bool, error) {
+	isValidAdmin := func(k api.Key) bool { return k.Role == api.RoleAdmin && k.RevokedAt.IsZero() && !k.Expired }
+	if !isValidAdmin(*k) {
+		return false, nil
+	}
+	keys, err := client.Keys(ctx)
+	if err != nil {
+		return false, fmt.Errorf("look for another admin key: %w", err)
+	}
+	return !slices.ContainsFunc(keys, func(other api.Key) bool { return other.ID != k.ID && isValidAdmin(other) }), nil
 }
 
 // printDependents prints what depends on a key, with what to do about each kind.

@@ -3,6 +3,7 @@ package keys
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -38,7 +39,8 @@ func TestARevocationListsTheKeysThatAnAdminHasMade(t *testing.T) {
 	put(access.Key{ID: "innocent", CreatedBy: "boss"})
 	thief, boss := callerOf(t, w, "thief", "secret"), callerOf(t, w, "boss", "secret")
 	thief("keys revoke between", 0)
-	thief("keys rotate taken", 0)
+	taken := strings.TrimSpace(strings.TrimPrefix(thief("keys rotate taken", 0), "taken:"))
+	callerOf(t, w, "taken", taken)("keys rotate taken", 0) // which must not hide the thief's rotation
 	out := boss("keys revoke --stop thief", 0, "hidden back", "(role admin)", "taken (role run, team red)", "audit log")
 	if strings.Contains(out, "innocent") || strings.Contains(out, "between") || strings.Contains(out, "\x1b") {
 		t.Errorf("got:\n%q", out)
@@ -82,6 +84,17 @@ func TestADryRunListsWhatTheRevocationDoes(t *testing.T) {
 	boss("keys revoke --dry-run mate", 0, "until the team red gets a new key", "secret UNSEEN", "schedule prices")
 	boss("keys revoke --dry-run solo", 0, "can ever use", "keys rotate", "secret PRIVATE")
 	boss("keys revoke --dry-run viewer", 0, "Nothing else depends")
+}
+
+func TestADryRunSaysThatTheOnlyAdminKeyCannotBeRevoked(t *testing.T) {
+	w, put := apitest.KeyWorld(t)
+	put(access.Key{ID: "boss", Role: access.Admin})
+	put(access.Key{ID: "past", Role: access.Admin, Expiry: access.Expiry{ExpiresAt: time.Now().Add(-time.Hour)}})
+	boss := callerOf(t, w, "boss", "secret")
+	boss("keys revoke --dry-run boss", 0, "is the only admin key")
+	boss("keys revoke --dry-run past", 0, "would be revoked")
+	put(access.Key{ID: "second", Role: access.Admin})
+	boss("keys revoke --dry-run boss", 0, "would be revoked")
 }
 
 func TestAKeyIsRotatedAndExtended(t *testing.T) {
