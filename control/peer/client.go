@@ -203,7 +203,9 @@ func (c *Client) Sync(ctx context.Context) error {
 			}
 			return nil
 		}
-		if wait.Either(ctx, leaderRetry, elected, nil) != nil {
+		if ended := wait.Either(ctx, leaderRetry, elected, nil); errors.Is(ended, context.Canceled) {
+			return fmt.Errorf("%w: %w", ended, err) // gRPC's error does not wrap the context's
+		} else if ended != nil {
 			return err
 		}
 	}

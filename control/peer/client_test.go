@@ -3,6 +3,7 @@ package peer
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"slices"
@@ -77,6 +78,20 @@ func leaderAlone(t *testing.T, f func(t *testing.T, s *Client)) {
 		}
 		f(t, s)
 	})
+}
+
+// The API can then tell a caller whose key has just ended from a failure of the cluster.
+func TestAFollowersSyncSaysThatItWasCancelled(t *testing.T) {
+	cfg := replica.DefaultConfig()
+	cfg.ID, cfg.Store = "c1", state.NewStore(state.Limits{})
+	cfg.Logger, cfg.Metrics = slog.New(slog.DiscardHandler), measure.Discard()
+	raft, members := replica.New(cfg), gossip.New(gossip.Config{Self: gossip.Member{ID: "c1"}})
+	follower := NewClient(raft, cfg.Store, NewDirectory("c1", raft, members), nil, cfg.Logger)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := follower.Sync(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want an error that wraps context.Canceled", err)
+	}
 }
 
 func TestATooLargeCommandIsRefusedAtOnce(t *testing.T) {
