@@ -162,6 +162,17 @@ func TestARefusedChangeChangesNothing(t *testing.T) {
 	}
 }
 
+// Until then the setting would make the creation of every key fail, also that of a lost admin key's replacement.
+func TestTheLongestLifeOfKeysNeedsAFinishedUpgrade(t *testing.T) {
+	c := newCluster(t, state.LogVersionKeyLifetimes-1)
+	s := c.join("a", nil)
+	if err := set(s, "max-key-life=90d"); err == nil || !strings.Contains(err.Error(), "upgrade finalize") {
+		t.Errorf("got %v, want the advice to finish the upgrade", err)
+	}
+	c.must(c.Change(t.Context(), state.UseLogVersion{LogVersion: state.LogVersionKeyLifetimes}, ""))
+	c.must(set(s, "max-key-life=90d"))
+}
+
 func TestTheAuditLogFollowsItsSetting(t *testing.T) {
 	c := newCluster(t, state.LogVersionSettings)
 	s, path := c.join("a", nil), filepath.Join(t.TempDir(), "logs", "audit.log")
