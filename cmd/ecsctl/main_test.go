@@ -88,7 +88,7 @@ func TestNextEndpointIsAskedWhenOneIsDown(t *testing.T) {
 
 func TestWrongKeyGetsARemedy(t *testing.T) {
 	i := invoke(clitest.NewService(t), "ECS_KEY=wrong")
-	if status := i.Run([]string{"tasks", "show", "t1"}); status != cli.ExitFailed || !strings.Contains(i.Err.String(), "ECS_KEY and ECS_SECRET") || !strings.Contains(i.Err.String(), "ecsctl keys create") {
+	if status := i.Run([]string{"tasks", "show", "t1"}); status != cli.ExitFailed || !strings.Contains(i.Err.String(), "ECS_KEY and ECS_SECRET") || !strings.Contains(i.Err.String(), "rotate, extend or create") {
 		t.Errorf("got status %d, %q, want %d and a remedy", status, i.Err, cli.ExitFailed)
 	}
 }

@@ -195,7 +195,7 @@ func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal
 		return access.Principal{}, ErrBehind
 	}
 	if err := k.mayGuess(a); err != nil {
-		return access.Principal{}, err
+		return access.Principal{}, k.expiredOr(a, err)
 	}
 	checked := k.find(a.Key)
 	who, err := k.check(ctx, a, checked)
@@ -216,7 +216,7 @@ func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal
 	})
 	who, err = k.check(ctx, a, unchecked)
 	if errors.Is(err, ErrWrongSecret) {
-		return access.Principal{}, k.whyRefused(a)
+		return access.Principal{}, k.expiredOr(a, err)
 	}
 	if err == nil {
 		k.guesses.Refund(a.From, Guesses(), time.Now())

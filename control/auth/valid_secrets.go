@@ -98,14 +98,18 @@ func (e *ExpiredError) Error() string {
 
 func (e *ExpiredError) Unwrap() error { return ErrWrongSecret }
 
-// whyRefused returns the error for a pair that is not valid. Only a caller with the secret learns that the key exists.
-func (k *Keyring) whyRefused(a Attempt) error {
+// expiredOr returns an *ExpiredError for the right secret of an expired key, and otherwise the given refusal. Only a
+// caller with the secret learns that the key exists.
+func (k *Keyring) expiredOr(a Attempt, refusal error) error {
+	if k.record == nil {
+		return refusal
+	}
 	key := k.record.Snapshot().Key(a.Key)
 	if key == nil || !key.Counts() || !k.hasExpired(key) {
-		return ErrWrongSecret
+		return refusal
 	}
 	if h := parseStoredHash(key.Hash); h.slow || !h.matches(a.Secret) {
-		return ErrWrongSecret
+		return refusal
 	}
 	return &ExpiredError{Key: key.ID, At: key.ExpiresAt}
 }

@@ -55,6 +55,17 @@ func TestOnlyTheRightSecretLearnsOfAnExpiry(t *testing.T) {
 	}
 }
 
+func TestAClientThatKeepsTryingStillLearnsOfTheExpiry(t *testing.T) {
+	r := newRecord(t)
+	k := NewKeyring(nil, access.Run, r)
+	r.apply(state.PutKey{Key: expiring("a", -time.Second)})
+	for i := range 2 * guessBurst {
+		if _, err := k.Authenticate(t.Context(), Attempt{Key: "a", Secret: "first"}); !errors.As(err, new(*ExpiredError)) {
+			t.Fatalf("request %d: got %v", i, err)
+		}
+	}
+}
+
 func TestASecretWithASlowHashWorksDuringItsOverlap(t *testing.T) {
 	r := newRecord(t)
 	k := NewKeyring(nil, access.Run, r)

@@ -88,7 +88,8 @@ func submitSignIn(t *request) (err error) {
 		s.Fault += " Run “ecsctl dashboard” again for a new one."
 	case errors.As(err, new(*auth.ExpiredError)): // its text has the remedy
 	case p.Code == api.CodeUnauthorized:
-		s.Fault = "Key and secret do not belong together, or the key was revoked. Check whether the secret is complete. It was shown only once, when the key was created."
+		s.Fault = "Key and secret do not belong together, or the key was revoked or rotated. " +
+			"Check whether the secret is complete. It was shown only once, when the key was created or rotated."
 	case p.RetryAfter > 0:
 		wait := seconds(p.RetryAfter)
 		t.w.Header().Set("Retry-After", fmt.Sprint(wait))

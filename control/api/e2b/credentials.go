@@ -40,7 +40,8 @@ func (h *Env) Identify(r *route.Request) (access.Principal, error) {
 	if who, ok := h.Tokens.Check(token, AccessSince(r.Header.Get(HeaderSandbox), generationOf(token))); ok {
 		return who, nil
 	}
-	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or its key was revoked; connect to the sandbox again")
+	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or "+route.KeyEnded+
+		"; connect to the sandbox again")
 }
 
 // parseKey returns the key and the secret in an API key of E2B's form, which is e2b_ and then

@@ -111,7 +111,7 @@ func TestAnExpiryEndsRequestsAndAnExtensionLosesNothing(t *testing.T) {
 	w.Apply(state.UpdateKey{Key: soon, Fields: []string{access.FieldExpiry}})
 	w.Want(401, "expired", "GET", "/v2/tasks/"+string(box.ID)+"?wait=1m", "", ann...)
 	w.Want(401, "ecsctl keys update ann --expires", "GET", "/v2/tasks", "", ann...)
-	w.Want(401, "", "GET", "/files?path=/a", "", enter...)
+	w.Want(401, "has expired", "GET", "/files?path=/a", "", enter...)
 	w.Shows(w.Browser().Do("POST", "/ui/sign-in", "key=ann&secret=secret"), 401, "key expired on")
 	w.Apply(state.ExpireKeys{})
 

@@ -73,11 +73,13 @@ func (p *Proxy) identify(r *route.Request) (access.Principal, error) {
 			"may have changed, so get a new link. If that fails too, a proxy changes the header Host, which `ecsctl doctor` checks")
 	}
 	if v.token != "" {
-		return p.check(r, v.Scope, "the link is incomplete or belongs to another address, or its key was revoked. "+v.newLink())
+		return p.check(r, v.Scope, "the link is incomplete or belongs to another address, or "+route.KeyEnded+". "+
+			v.newLink())
 	}
 	if v.token = r.Header.Get(porttoken.HeaderToken); v.token != "" {
 		v.permission = byHeader
-		return p.check(r, porttoken.Scope{Task: v.Task}, "the traffic access token is wrong, or its key was revoked; connect to the sandbox again")
+		return p.check(r, porttoken.Scope{Task: v.Task}, "the traffic access token is wrong, or "+route.KeyEnded+
+			"; connect to the sandbox again")
 	}
 	if t := p.State.Snapshot().Task(task.ID(v.Task)); t != nil && isPublic(t, v.Port, cluster) {
 		if who, valid := submitter(t, p.Tokens.Keys); valid {

@@ -37,6 +37,9 @@ const retryWithoutRoom = time.Minute
 // ErrKeyInvalid is the cause with which the context of a request ends when its key is no longer valid.
 var ErrKeyInvalid = errors.New("the key was revoked or changed, or has expired")
 
+// KeyEnded is the part of a message that says why a link or token that was valid may no longer be.
+const KeyEnded = "its key was revoked, was rotated or has expired"
+
 // Refusal returns an error that the caller gets with this code and message.
 func Refusal(code api.Code, message string) error {
 	return &task.Error{Code: task.Code(code), Message: message}

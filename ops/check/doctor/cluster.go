@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,7 +24,11 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 	controlNodes := func(ctx context.Context) []Finding {
 		c, err := askStatus(ctx, client)
 		if err != nil {
-			return []Finding{fault(seeNoLeader, "the cluster can't be checked: %v", err)}
+			remedy := seeNoLeader
+			if p, ok := errors.AsType[*api.Problem](err); ok && (p.Code == api.CodeUnauthorized || p.Code == api.CodeForbidden) {
+				remedy = "Use a valid key with the role operate, or run this command as root on a control node."
+			}
+			return []Finding{fault(remedy, "the cluster can't be checked: %v", err)}
 		}
 		status = c
 		return voters(status)

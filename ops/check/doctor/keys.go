@@ -39,7 +39,7 @@ func keyExpiries(ctx context.Context, client *api.Client, now time.Time) []Findi
 	}
 	keys = slices.DeleteFunc(keys, func(k api.Key) bool { return !k.RevokedAt.IsZero() })
 	found = slices.Concat(found, expiringAdmins(keys, now), expiringKeys(keys, now), tooLongLived(ctx, client, keys, now))
-	return or(found, "no key that is in use expires within 14 days")
+	return or(found, "no long-lived key that is in use expires within 14 days")
 }
 
 func allSchedules(ctx context.Context, client *api.Client) (all []api.Schedule, _ error) {

@@ -58,3 +58,22 @@ func TestExpiriesThatStopSomethingAreReported(t *testing.T) {
 		s.Close()
 	}
 }
+
+func TestARefusedKeyIsNotTakenForALostLeader(t *testing.T) {
+	for status, code := range map[int]api.Code{401: api.CodeUnauthorized, 403: api.CodeForbidden} {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", api.ProblemType)
+			w.WriteHeader(status)
+			_ = json.NewEncoder(w).Encode(api.Problem{Status: status, Code: code})
+		}))
+		client, err := api.New([]string{s.URL}, "k", "s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(Cluster(client, Visitor{})[0].run(t.Context())); !strings.Contains(got, "role operate") {
+			t.Errorf("%s: got %s, want advice about the key", code, got)
+		}
+		client.Close()
+		s.Close()
+	}
+}

@@ -37,7 +37,8 @@ func (h *Resource) identifyBuilder(r *route.Request) (access.Principal, error) {
 	if who, ok := h.Tokens.Check(q.Get("signature"), uploadGrant(q)); ok && who.Key == q.Get("key") && h.Now().Unix() < expires {
 		return who, nil
 	}
-	return access.Principal{}, h.Gate.Refuse(r, "the URL of the upload is wrong or has expired, or its key was revoked; build the template again")
+	return access.Principal{}, h.Gate.Refuse(r, "the URL of the upload is wrong or has expired, or "+
+		route.KeyEnded+"; build the template again")
 }
 
 func (h *Resource) offerUpload(w http.ResponseWriter, r *route.Request) error {
