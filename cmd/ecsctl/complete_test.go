@@ -14,7 +14,7 @@ func TestTabOffersValuesAndNodes(t *testing.T) {
 	}{
 		{"tasks ls --state ", "pending\nassigned\nrunning\npaused\nfinished\n"},
 		{"run --network ", "none\negress\n"},
-		{"keys create --role ", "run\noperate\nadmin\nbackup\n"},
+		{"keys create --role ", "read\nrun\noperate\nadmin\nbackup\n"},
 		{"ca token --role ", "control\nagent\n"},
 		{"nodes drain ", "node-name"},
 		{"nodes ps ", "node-name"},
