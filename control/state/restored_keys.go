@@ -150,16 +150,24 @@ func (m *merge) certificates(c *change) {
 }
 
 func (m *merge) links(c *change) {
+	isLater := m.other.index > c.before.index && m.other.LogVersion() >= LogVersionPortLinks
 	for t := range c.before.Unfinished() {
 		theirs := m.other.Task(t.ID)
-		if theirs == nil || !theirs.LinksRevokedAt.After(t.LinksRevokedAt) {
+		revokedAt := t.LinksRevokedAt
+		if theirs != nil {
+			revokedAt = theirs.LinksRevokedAt
+		} else if isLater && t.Spec.Exec {
+			// The task was deleted later. That has ended its links, and has removed the record of their revocation.
+			revokedAt = c.nowAfter(t.LinksRevokedAt)
+		}
+		if !revokedAt.After(t.LinksRevokedAt) {
 			continue
 		}
 		// The task may have been stopped with its key.
 		if own := c.task(t.ID); own != nil && own.State != task.Finished {
 			m.needs(c, LogVersionPortLinks)
 			next := *own
-			next.LinksRevokedAt = theirs.LinksRevokedAt
+			next.LinksRevokedAt = revokedAt
 			c.put(own, &next)
 			m.note("links to task %s are revoked", t.ID)
 		}

@@ -183,3 +183,17 @@ func TestARestoreRaisesTheLogVersionOnlyIfItMust(t *testing.T) {
 		}
 	}
 }
+
+func TestARestoreRevivesNoLinkToADeletedSandbox(t *testing.T) {
+	w := imageWorld(t)
+	w.submit("box", func(t *task.Task) { t.Spec.Exec, t.Spec.Idle = true, true })
+	restored := w.restoredFrom(w.sn())
+	w.must(state.RevokePortLinks{Task: "box"})
+	revokedAt := w.task("box").LinksRevokedAt
+	w.must(state.Stop{Task: "box", Outcome: task.Cancelled})
+	w.must(state.Forget{Tasks: []task.ID{"box"}})
+	restored.store.KeepRevocations(w.sn(), w.now)
+	if got := restored.task("box").LinksRevokedAt; got.Before(revokedAt) {
+		t.Errorf("the links are revoked as of %v, want %v or later", got, revokedAt)
+	}
+}

@@ -94,11 +94,11 @@ var ErrKey = errors.New("the backup was encrypted for another key")
 
 // Read returns all files of a backup. It returns an error if the backup is not complete.
 func Read(r io.Reader, private string) ([]File, error) {
-	id, err := parsePrivate(private)
+	ids, err := parsePrivate(private)
 	if err != nil {
 		return nil, err
 	}
-	plain, err := age.Decrypt(r, id)
+	plain, err := age.Decrypt(r, ids...)
 	if none := new(age.NoIdentityMatchError); errors.As(err, &none) {
 		return nil, ErrKey
 	}

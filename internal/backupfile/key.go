@@ -57,13 +57,26 @@ func EnsureKeyFile(path string) (public string, created bool, err error) {
 	return public, false, nil
 }
 
-// PublicKey returns the public key for the content of a file with a private key.
+// PublicKey returns the public key for the content of a file with exactly one private key.
 func PublicKey(private string) (string, error) {
-	id, err := parsePrivate(private)
+	all, err := PublicKeys(private)
 	if err != nil {
 		return "", err
 	}
-	return id.Recipient().String(), nil
+	if len(all) > 1 {
+		return "", errors.New("the file has several private keys, but new backups are made for one: give a file with only that")
+	}
+	return all[0], nil
+}
+
+// PublicKeys returns the public keys for the content of a file with at least one private key. A restore needs
+// several if the cluster's key for backups was changed.
+func PublicKeys(private string) (public []string, _ error) {
+	ids, err := parsePrivate(private)
+	for _, id := range ids {
+		public = append(public, id.(*age.X25519Identity).Recipient().String())
+	}
+	return public, err
 }
 
 // CheckPublicKey returns an error unless backups can be encrypted for the key.
@@ -89,24 +102,29 @@ func parsePublic(text string) (age.Recipient, error) {
 	return to, nil
 }
 
-// parsePrivate parses the content of a file with a private key, which may contain comments.
-func parsePrivate(content string) (*age.X25519Identity, error) {
+// parsePrivate parses the content of a file with private keys, which may contain comments.
+func parsePrivate(content string) ([]age.Identity, error) {
 	text, err := textfile.Decode([]byte(content))
 	if err != nil {
 		return nil, fmt.Errorf("read the private key for backups: %w", err)
 	}
-	var keys []string
+	malformed := errors.New("each private key for backups must be one line that begins with AGE-SECRET-KEY-1")
+	var ids []age.Identity
 	for line := range bytes.FieldsFuncSeq(text, func(c rune) bool { return c == '\n' || c == '\r' }) {
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' {
-			keys = append(keys, string(line))
+		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
+			continue
 		}
+		if !bytes.HasPrefix(line, []byte("AGE-SECRET-KEY-1")) {
+			return nil, malformed
+		}
+		id, err := age.ParseX25519Identity(string(line))
+		if err != nil {
+			return nil, errors.New("the private key for backups has a wrong or missing character: copy it again")
+		}
+		ids = append(ids, id)
 	}
-	if len(keys) != 1 || !strings.HasPrefix(keys[0], "AGE-SECRET-KEY-1") {
-		return nil, errors.New("the private key for backups must be one line that begins with AGE-SECRET-KEY-1")
+	if len(ids) == 0 {
+		return nil, malformed
 	}
-	id, err := age.ParseX25519Identity(keys[0])
-	if err != nil {
-		return nil, errors.New("the private key for backups has a wrong or missing character: copy it again")
-	}
-	return id, nil
+	return ids, nil
 }

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -21,7 +22,10 @@ type Changes struct {
 	Lost []string // what the operator has to redo
 	// Unwritten is the part of Kept that an interrupted restore did not know when it wrote the state.
 	Unwritten []string
-	Warnings  []string // about backups that were skipped; they may contain control characters
+	// KnownUntil is the time of the newest backup that was merged, or zero.
+	KnownUntil time.Time
+	LacksKey   bool     // a later backup was skipped only because it needs another private key
+	Warnings   []string // about backups that were skipped; they may contain control characters
 }
 
 func (c *Changes) warn(format string, args ...any) {
@@ -33,6 +37,9 @@ func (c *Contents) DescribeChanges() (paragraphs []string) {
 	if !c.Time.IsZero() {
 		paragraphs = append(paragraphs, "the secrets and schedules are from "+TimeText(c.Time))
 	}
+	if known := slices.MaxFunc([]time.Time{c.Time, c.Changes.KnownUntil}, time.Time.Compare); !known.IsZero() {
+		paragraphs = append(paragraphs, "the backups have the revocations and rotations until "+TimeText(known))
+	}
 	if len(c.Changes.Kept) > 0 {
 		paragraphs = append(paragraphs, "these later changes are kept:"+listed(c.Changes.Kept))
 	}
@@ -42,8 +49,11 @@ func (c *Contents) DescribeChanges() (paragraphs []string) {
 	return paragraphs
 }
 
-// CheckWritten returns an error if the restored cluster may lack some of the changes that were to be kept.
-func (c Changes) CheckWritten() error {
+// CheckComplete returns an error if the restored cluster may lack revocations that intact backups have.
+func (c Changes) CheckComplete() error {
+	if c.LacksKey {
+		return errors.New("the revocations in the backups for another key are missing, so repeat them now")
+	}
 	if len(c.Unwritten) == 0 {
 		return nil
 	}

@@ -27,7 +27,7 @@ type Choice struct {
 // It never falls back to an older backup, because that would lose data without the operator's consent. If the
 // newest one is damaged or needs another key, the error names the one to choose instead.
 func Pick(ctx context.Context, store objectstore.Store, private string, choice Choice) (backupfile.Entry, []backupfile.File, error) {
-	public, err := backupfile.PublicKey(private)
+	public, err := backupfile.PublicKeys(private)
 	if err != nil {
 		return backupfile.Entry{}, nil, err
 	}
@@ -35,7 +35,11 @@ func Pick(ctx context.Context, store objectstore.Store, private string, choice C
 	if err != nil {
 		return backupfile.Entry{}, nil, err
 	}
-	fitting, err := choice.among(all, backupfile.Fingerprint(public))
+	var keys []string
+	for _, key := range public {
+		keys = append(keys, backupfile.Fingerprint(key))
+	}
+	fitting, err := choice.among(all, keys)
 	if err != nil {
 		return backupfile.Entry{}, nil, err
 	}
@@ -87,8 +91,9 @@ func checkLatest(ctx context.Context, store objectstore.Store, chosen backupfile
 	return nil
 }
 
-// among returns the backups of one cluster that fit the choice and the key with that fingerprint. There is at least one.
-func (c Choice) among(all []backupfile.Entry, key string) ([]backupfile.Entry, error) {
+// among returns the backups of one cluster that fit the choice and one of the keys, which are given by their
+// fingerprints. There is at least one.
+func (c Choice) among(all []backupfile.Entry, keys []string) ([]backupfile.Entry, error) {
 	const lists = "`ecsctl cluster backup ls STORE-URL` lists the backups"
 	if len(all) == 0 {
 		return nil, ErrNoBackup
@@ -99,9 +104,10 @@ func (c Choice) among(all []backupfile.Entry, key string) ([]backupfile.Entry, e
 	if len(all) == 0 {
 		return nil, usage.Errorf("no backup in the object store matches %q; %s", strings.TrimSpace(c.Cluster+" "+c.ID), lists)
 	}
-	fitting := slices.DeleteFunc(slices.Clone(all), func(e backupfile.Entry) bool { return e.Key != key })
+	fitting := slices.DeleteFunc(slices.Clone(all), func(e backupfile.Entry) bool { return !slices.Contains(keys, e.Key) })
 	if len(fitting) == 0 {
-		return nil, usage.Errorf("%w: this key has the fingerprint %s, and %s needs %.16q; %s", backupfile.ErrKey, key, all[0].ID, all[0].Key, lists)
+		return nil, usage.Errorf("%w: this key has the fingerprint %s, and %s needs %.16q; %s", backupfile.ErrKey,
+			strings.Join(keys, " or "), all[0].ID, all[0].Key, lists)
 	}
 	var clusters []string
 	for i, e := range fitting {
@@ -113,7 +119,7 @@ func (c Choice) among(all []backupfile.Entry, key string) ([]backupfile.Entry, e
 		return nil, usage.Errorf("several clusters in the object store use this key: add %s", strings.Join(clusters, ", or "))
 	}
 	newest := all[slices.IndexFunc(all, func(e backupfile.Entry) bool { return e.Cluster == fitting[0].Cluster })]
-	if newest.Key != key {
+	if !slices.Contains(keys, newest.Key) {
 		return nil, usage.Errorf("the newest backup, %s, needs another key, with the fingerprint %.16q: use that key, or add --backup %s for the newest backup that this key opens",
 			newest.ID, newest.Key, fitting[0].ID)
 	}

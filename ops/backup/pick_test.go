@@ -31,7 +31,7 @@ func TestNoBackupIsChosenByGuessing(t *testing.T) {
 		{key: "shared", choice: Choice{Cluster: "red"}, want: "b1"},
 		{key: "shared", choice: Choice{Cluster: "C"}, want: "c1"},
 	} {
-		got, err := tt.choice.among(all, tt.key)
+		got, err := tt.choice.among(all, []string{tt.key})
 		if err == nil && got[0].ID != tt.want || err != nil && (tt.want != "" || !strings.Contains(err.Error(), tt.refusal)) {
 			t.Errorf("%+v: got %v, %v", tt, got, err)
 		}

@@ -109,6 +109,10 @@ func (c *Contents) mergeNewest(
 		}
 		if skipped == nil && !c.State.Backups().Has(e.ID) {
 			skipped = err
+			if errors.Is(err, backupfile.ErrKey) {
+				skipped = fmt.Errorf("%w, which you can add to the key's file as another line", err)
+				c.Changes.LacksKey = true
+			}
 		}
 	}
 	switch newest := entries[0].Time; {
@@ -131,6 +135,9 @@ func (c *Contents) sameKeys(other *Contents) bool {
 func (c *Contents) merge(other *Contents, later bool) {
 	// The clock is not used, so that a repeated `ecsctl dep restore` sends the same state.
 	now := slices.MaxFunc([]time.Time{c.Time, other.Time}, time.Time.Compare)
+	if other.Time.After(c.Changes.KnownUntil) {
+		c.Changes.KnownUntil = other.Time
+	}
 	c.Changes.Kept = union(c.Changes.Kept, c.store.KeepRevocations(other.State, now))
 	if later {
 		c.Changes.Lost = union(c.Changes.Lost, lostChanges(c.Restored(), other.State))

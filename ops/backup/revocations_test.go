@@ -243,3 +243,25 @@ func TestANodeWhoseCertificatesWereRevokedLaterIsRefused(t *testing.T) {
 	}
 
 }
+
+func TestRevocationsSurviveAChangeOfTheKeyForBackups(t *testing.T) {
+	h := newHistory(t)
+	public, private, err := backupfile.NewKey()
+	h.must(err)
+	h.public = public
+	newest := h.backUp(state.RevokeKey{ID: "a"})
+	if changes := h.restore(h.first, "").Changes; changes.CheckComplete() == nil {
+		t.Errorf("got %+v, want the restore to be incomplete without the new key", changes)
+	}
+	h.private += "\n# the new key\n" + private
+	saved := h.restore(h.first, "a")
+	h.must(saved.Changes.CheckComplete())
+	if text := strings.Join(saved.DescribeChanges(), "\n"); !strings.Contains(text, "until "+TimeText(newest.Time)) {
+		t.Errorf("got %s", text)
+	}
+	for id, want := range map[string]string{"": newest.ID, h.first.ID: h.first.ID} {
+		if e, _, err := Pick(t.Context(), &h.objects, h.private, Choice{ID: id}); err != nil || e.ID != want {
+			t.Errorf("got %s and %v, want %s", e.ID, err, want)
+		}
+	}
+}

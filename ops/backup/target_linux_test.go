@@ -37,7 +37,7 @@ func TestAContinuedRestoreSaysWhichRevocationsItHasNotWritten(t *testing.T) {
 		_, err := data.write("127.0.0.1:1", func(string) {})
 		h.must(err)
 		data.noteUnwritten()
-		return data.saved.Changes.CheckWritten()
+		return data.saved.Changes.CheckComplete()
 	}
 	h.backUp(state.RevokeKey{ID: "a"})
 	h.must(write("a"))

@@ -50,7 +50,7 @@ func (r rebuilder) run(ctx context.Context, saved *backup.Contents, warning stri
 	if saved.LacksAdminKey(time.Now()) {
 		r.e.Progress("no admin key is valid: run `ecsctl cluster admin-key` when the control node has started")
 	}
-	return r.e.Done("start the control node now; then others can join")
+	return cmp.Or(r.e.Done("start the control node now; then others can join"), saved.Changes.CheckComplete())
 }
 
 func (r rebuilder) keepRevocations(ctx context.Context, saved *backup.Contents) error {
@@ -68,7 +68,7 @@ func (r rebuilder) keepRevocations(ctx context.Context, saved *backup.Contents) 
 	if err := source.readKey(); err != nil {
 		return err
 	}
-	if _, err := backupfile.PublicKey(source.private); err != nil {
+	if _, err := backupfile.PublicKeys(source.private); err != nil {
 		return cli.Usagef("%s: %w", source.key, err)
 	}
 	path := cmp.Or(r.sealKey, usualSealKey)

@@ -84,7 +84,7 @@ func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place s
 			return err
 		}
 	}
-	incomplete := errors.Join(unread, saved.Changes.CheckWritten(), lookUpLayers(ctx, source, found, saved))
+	incomplete := errors.Join(unread, saved.Changes.CheckComplete(), lookUpLayers(ctx, source, found, saved))
 	if incomplete != nil {
 		incomplete = fmt.Errorf("the cluster is restored, but %w", incomplete)
 	}

@@ -3,6 +3,7 @@ package dep
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -52,7 +53,9 @@ func depRestore(e *cli.Env) *cobra.Command {
 		if !r.Resumed {
 			e.Progress(fmt.Sprintf("%s was made %s ago, at %s", r.Backup.ID, cli.Age(r.Backup.Time, time.Now()), r.Backup.Time.UTC().Format(time.RFC3339)))
 		}
+		var incomplete error
 		if r.Saved != nil {
+			incomplete = r.Saved.Changes.CheckComplete()
 			for _, paragraph := range r.Saved.DescribeChanges() {
 				e.Progress(paragraph)
 			}
@@ -60,10 +63,12 @@ func depRestore(e *cli.Env) *cobra.Command {
 				e.SayWarning(warning)
 			}
 		}
-		var incomplete error
 		if len(r.Layers.Broken) > 0 {
 			e.Say("warning: %s", r.Layers.DescribeBroken())
-			incomplete = fmt.Errorf("the cluster is restored, but %s", r.Layers.DescribeBroken())
+			incomplete = errors.Join(incomplete, errors.New(r.Layers.DescribeBroken()))
+		}
+		if incomplete != nil {
+			incomplete = fmt.Errorf("the cluster is restored, but %w", incomplete)
 		}
 		if !r.Resumed && !*yes && !*dryRun {
 			warning := "This restores the cluster " + d.Name + " without any change since then, " +
@@ -94,7 +99,7 @@ func readBackupKey(path string) (string, error) {
 	if err != nil {
 		return "", cli.Usagef("read the key for backups: %w; name its file with --key", err)
 	}
-	if _, err := backupfile.PublicKey(string(private)); err != nil {
+	if _, err := backupfile.PublicKeys(string(private)); err != nil {
 		return "", cli.Usagef("%s: %w", path, err)
 	}
 	return string(private), nil
