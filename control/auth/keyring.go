@@ -164,7 +164,7 @@ func (k *Keyring) Remembered(key, secret string) (access.Principal, bool) {
 // rights. Its limits may have changed.
 func (k *Keyring) StillValid(who access.Principal) bool {
 	return slices.ContainsFunc(k.find(who.Key), func(e entry) bool {
-		who.Limits = e.Limits
+		who.Limits, who.OldSecret = e.Limits, e.OldSecret
 		return e.Principal == who
 	})
 }

@@ -45,7 +45,7 @@ func (k *Keyring) validSecretsOf(key *access.Key) []entry {
 
 func storedEntry(key *access.Key, hash string) entry {
 	who := access.Principal{Key: key.ID, Owner: key.Owner(), Role: key.Role, Limits: key.Limits}
-	who.Proof = access.ProofOf(hash)
+	who.Proof, who.OldSecret = access.ProofOf(hash), hash != key.Hash
 	return entry{who, parseStoredHash(hash)}
 }
 

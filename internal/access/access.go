@@ -83,6 +83,8 @@ type Principal struct {
 	// Proof identifies the stored hash that the secret was compared with; see ProofOf. The
 	// secret is valid only while the key has that hash.
 	Proof [32]byte
+	// OldSecret says that a rotation had replaced the secret when it was checked.
+	OldSecret bool
 }
 
 // Key is a stored API key, without its secret.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,11 +25,13 @@ func keysRotate(e *cli.Env) *cobra.Command {
 	overlap := cli.DurationVar(c.Flags(), new(time.Duration), "overlap", 0,
 		"`DURATION` for which the old secret still works, up to 30d (default: it ends at once)")
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
-		k, err := findKeyOrOwn(ctx, client, args[0])
-		if err != nil {
+		id := args[0] // a key that may not list keys names itself, and the cluster resolves that
+		if found, err := findKey(ctx, client, id); err == nil {
+			id = found.ID
+		} else if !errors.Is(err, &api.Problem{Code: api.CodeForbidden}) {
 			return nil, err
 		}
-		k, err = client.RotateKey(ctx, k.ID, api.KeyRotation{Overlap: api.Duration(*overlap)})
+		k, err := client.RotateKey(ctx, id, api.KeyRotation{Overlap: api.Duration(*overlap)})
 		if errors.As(err, new(*api.Uncertain)) {
 			err = fmt.Errorf("%w; if the key has a new secret, that is lost, and an admin must rotate the key again", err)
 		}
@@ -54,9 +57,9 @@ func keysRotate(e *cli.Env) *cobra.Command {
 	})
 }
 
-// explainOldCluster replaces the error for a route about an existing key that the cluster does not have.
+// explainOldCluster replaces the error for a route about keys that the cluster does not have.
 func explainOldCluster(err error) error {
-	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) && !strings.Contains(err.Error(), "no such key") {
 		return errors.New("this needs a newer cluster, so upgrade that first")
 	}
 	return err

@@ -141,3 +141,18 @@ func TestAnExpiredAdminDoesNotCountAsTheLastOne(t *testing.T) {
 	w.Want(409, "only admin key", "DELETE", "/v2/keys/boss", "", boss...)
 	w.key("DELETE", "/v2/keys/past", "", boss)
 }
+
+func TestTheAuditLogShowsWhoUsesAnOldSecretOrAnExpiredKey(t *testing.T) {
+	w := newKeyWorld(t, 0)
+	w.Apply(state.RotateKey{ID: "ann", Hash: "second", Overlap: time.Hour})
+	w.Want(200, "", "PUT", "/v2/secrets/A", `{"value":"x"}`, as("ann", "secret")...)
+	if r := w.Audit.All(t, 1)[0]; r["who"] != "ann" || r["old_secret"] != true {
+		t.Errorf("got %v", r)
+	}
+	expired := access.Key{ID: "bob", Expiry: access.Expiry{ExpiresAt: time.Now()}}
+	w.Apply(state.UpdateKey{Key: expired, Fields: []string{access.FieldExpiry}})
+	w.Want(401, "expired", "GET", "/v2/tasks", "", as("bob", "secret")...)
+	if r := w.Audit.All(t, 2)[1]; r["expired_key"] != "bob" {
+		t.Errorf("got %v", r)
+	}
+}

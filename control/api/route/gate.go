@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -61,6 +62,8 @@ func (g *Gate) Authenticate(r *Request, key, secret string) (access.Principal, e
 	switch {
 	case err == nil:
 		return who, nil
+	case errors.As(err, new(*auth.ExpiredError)):
+		r.Details = append(r.Details, slog.String("expired_key", key))
 	case errors.Is(err, auth.ErrBehind):
 		return access.Principal{}, &api.Problem{Code: api.CodeNoLeader, Detail: "this node can't check the key now; try again or use another node"}
 	case ctx.Err() != nil && r.Context().Err() == nil && !errors.Is(err, auth.ErrWrongSecret):
