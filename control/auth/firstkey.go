@@ -96,7 +96,7 @@ func (k *Keys) makeFirstKey(ctx context.Context) error {
 
 // SettleFirst handles a first admin key that an earlier process may have stored: it
 // logs where the key is if the key is valid, and otherwise deletes it, because another
-// node created the first key or the key was revoked.
+// node created the first key or the key was revoked or rotated.
 func (k *Keys) SettleFirst() error {
 	if k.cfg.First == nil {
 		return nil
@@ -109,7 +109,7 @@ func (k *Keys) SettleFirst() error {
 	switch stored := sn.Key(key); {
 	case sn.KeyCount() == 0: // the key is not created yet
 		return nil
-	case stored != nil && stored.Counts():
+	case stored != nil && stored.Counts() && stored.RotatedAt.IsZero():
 		k.cfg.First.Tell()
 		return nil
 	}

@@ -169,6 +169,14 @@ func (k *Keyring) StillValid(who access.Principal) bool {
 	})
 }
 
+// MadeByAdmin reports whether the secret with which a token was made is still that of a valid admin key. It also
+// answers while this node is Behind, so the caller must catch up and ask again before it accepts the token.
+func (k *Keyring) MadeByAdmin(t *access.Token) bool {
+	return slices.ContainsFunc(k.find(t.CreatedBy), func(e entry) bool {
+		return t.MadeBy(e.Principal) && e.Role.May(access.Admin)
+	})
+}
+
 // Changed returns a channel that is closed when keys in the replicated state change, and when to
 // look for expired keys or at the htpasswd file; 0 if neither is needed.
 func (k *Keyring) Changed() (changed <-chan struct{}, again time.Duration) {

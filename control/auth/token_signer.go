@@ -71,11 +71,11 @@ func Holders(keys Authenticator, key string) iter.Seq2[string, access.Principal]
 	}
 }
 
-// CreatorOf returns who has made a join token or a link to the dashboard. ok is false if the secret with which it was
-// made is no longer valid.
+// CreatorOf returns who has made a link to the dashboard. ok is false if the secret with which it was made is
+// no longer valid.
 func CreatorOf(keys Authenticator, t *access.Token) (_ access.Principal, ok bool) {
 	for _, who := range Holders(keys, t.CreatedBy) {
-		if t.Proof == [32]byte{} || t.Proof == who.Proof {
+		if t.MadeBy(who) {
 			return who, true
 		}
 	}

@@ -144,6 +144,11 @@ type TokenUse struct {
 	At      time.Time
 }
 
+// MadeBy reports whether the token was made with a caller's key and secret.
+func (t *Token) MadeBy(who Principal) bool {
+	return t.CreatedBy == who.Key && (t.Proof == [32]byte{} || t.Proof == who.Proof)
+}
+
 // Several reports whether the token is for more than one node.
 func (t *Token) Several() bool { return t.Uses > 1 }
 

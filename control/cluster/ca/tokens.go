@@ -199,11 +199,7 @@ func (a *Authority) admissible(use state.SpendToken, now time.Time) (again bool,
 // Vouched reports whether the API key that created a token is still an admin key. A token
 // becomes invalid together with that key, and with the secret with which it was made.
 func (a *Authority) Vouched(t *access.Token) bool {
-	if t.CreatedBy == "" || a.cfg.Keyring == nil {
-		return true
-	}
-	who, ok := auth.CreatorOf(a.cfg.Keyring, t)
-	return ok && who.Role.May(access.Admin)
+	return t.CreatedBy == "" || a.cfg.Keyring == nil || a.cfg.Keyring.MadeByAdmin(t)
 }
 
 // Withdraw makes a token invalid.
