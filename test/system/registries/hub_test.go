@@ -110,11 +110,25 @@ func (s *stage) newHub(t *testing.T, b behaviour) *hub {
 	return h
 }
 
+// usedAddresses has the addresses of all hubs so far.
+var usedAddresses sync.Map
+
+// listenAnew never lets the kernel choose an address twice, because agents keep an earlier hub's image under its name.
+func listenAnew(t *testing.T, addr string) net.Listener {
+	t.Helper()
+	for {
+		listener, err := net.Listen("tcp", addr)
+		must(t, err)
+		if _, used := usedAddresses.LoadOrStore(listener.Addr().String(), true); !used || !strings.HasSuffix(addr, ":0") {
+			return listener
+		}
+		must(t, listener.Close())
+	}
+}
+
 func (h *hub) listen(t *testing.T, addr string) *httptest.Server {
 	t.Helper()
-	listener, err := net.Listen("tcp", addr)
-	must(t, err)
-	server := &httptest.Server{Listener: listener, EnableHTTP2: h.tls, Config: &http.Server{
+	server := &httptest.Server{Listener: listenAnew(t, addr), EnableHTTP2: h.tls, Config: &http.Server{
 		Handler:     h,
 		ErrorLog:    log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return t.Context() },
