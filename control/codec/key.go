@@ -55,7 +55,8 @@ func ParseKey(body []byte) (k KeyRequest, err error) {
 func RenderKey(k *access.Key, now time.Time) api.Key {
 	v := api.Key{ID: k.ID, Name: k.Name, Role: string(k.Role), Team: k.Team,
 		Rate: renderLimit(k.Limits.Rate), Concurrency: renderLimit(k.Limits.Concurrency), Quota: renderLimit(k.Limits.Quota),
-		Ceilings: renderCeilings(&k.Ceilings), CreatedAt: k.CreatedAt, CreatedBy: k.CreatedBy, RevokedAt: k.RevokedAt, RevokedBy: k.RevokedBy,
+		Ceilings: renderCeilings(&k.Ceilings), CreatedAt: k.CreatedAt, CreatedBy: k.CreatedBy,
+		RevokedAt: k.RevokedAt, RevokedBy: k.RevokedBy,
 		ExpiresAt: k.ExpiresAt, Expired: k.ExpiredAt(now), RotatedAt: k.RotatedAt, RotatedBy: k.RotatedBy}
 	if now.Before(k.FormerUntil) {
 		v.OverlapUntil = k.FormerUntil

@@ -21,7 +21,8 @@ type credential struct {
 	hash        string       // as it was stored
 	rotatedAt   time.Time    // zero for a key's first secret
 	session     *http.Cookie // nil: the secret itself is sent
-	// from is a machine of its own, so that the limit on wrong secrets hides few refusals.
+	// from sends the requests from an address of its own. An address that sends many wrong secrets gets 429 instead
+	// of 401, which would hide refusals.
 	from http.RoundTripper
 
 	refused   map[string]refusal // by the name of the node

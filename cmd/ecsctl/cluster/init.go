@@ -116,7 +116,8 @@ func exports(about admin.About, endpoint, dataDir string) string {
 	if err != nil || !isHex(key) || !isHex(secret) {
 		return text + "\n    export ECS_KEY=... ECS_SECRET=...    # your API key\n"
 	}
-	return fmt.Sprintf("%s\n    export ECS_KEY=%s ECS_SECRET=%s\n\nThis key has the role admin. It is also in %s:\nstore it in a safe place and remove that file.\n", text, key, secret, file)
+	return fmt.Sprintf("%s\n    export ECS_KEY=%s ECS_SECRET=%s\n\nThis key has the role admin. "+
+		"It is also in %s:\nstore it in a safe place and remove that file.\n", text, key, secret, file)
 }
 
 func isHex(text string) bool { return text != "" && strings.Trim(text, "0123456789abcdef") == "" }

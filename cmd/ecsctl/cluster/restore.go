@@ -97,7 +97,8 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 	return local.Command(c, "", func(ctx context.Context, args []string) error {
 		if isBackup(args[0]) || source != (sourceFlags{}) && !isSnapshot(args[0]) {
 			if cert != "" || raftAddr != "" || sealKey != "" {
-				return cli.Usagef("--cert, --raft-addr and --seal-key are only for a snapshot; a backup is restored with the control node's own settings")
+				return cli.Usagef("--cert, --raft-addr and --seal-key are only for a snapshot; " +
+					"a backup is restored with the control node's own settings")
 			}
 			if dataDir == enroll.ControlDir {
 				dataDir = ""

@@ -27,7 +27,8 @@ func clusterSet(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "set NAME=VALUE...", Short: "Change settings on all control nodes, without a restart (requires an admin key)", Args: cli.AtLeastOne("NAME=VALUE"),
 		Long: "Change settings on all control nodes, without a restart. The values override those in the nodes' files, also\n" +
 			"on nodes that join later. If one value is refused, none is changed. Separate the items of a list with commas.",
-		Example: "  ecsctl cluster set e2b_isolation=gvisor key_rate=200\n  ecsctl cluster set registries=127.0.0.1:5000,registry.example.com/team"}
+		Example: "  ecsctl cluster set e2b_isolation=gvisor key_rate=200\n" +
+			"  ecsctl cluster set registries=127.0.0.1:5000,registry.example.com/team"}
 	return changesSettings(e, c, func(arg string) (string, *string, error) {
 		name, value, ok := strings.Cut(arg, "=")
 		if !ok || name == "" {

@@ -26,9 +26,12 @@ func keysCreate(e *cli.Env) *cobra.Command {
 	var r api.KeyRequest
 	var rate, concurrency, quota int
 	c := &cobra.Command{Use: "create", Short: "Create a key and print key:secret; the secret is not shown again", Args: cli.NoArgs,
-		Example: "  ecsctl keys create --name ci --quota 1000 --expires 90d\n  ecsctl keys create --team crawlers --max-running 20 --networks none"}
+		Example: "  ecsctl keys create --name ci --quota 1000 --expires 90d\n" +
+			"  ecsctl keys create --team crawlers --max-running 20 --networks none"}
 	flags := c.Flags()
-	flags.StringVar(&r.Role, "role", api.RoleRun, "`ROLE` of the key: read (sees the work of its team), run (its own tasks), operate (also all tasks and nodes), admin (also keys and the cluster), backup (only to save the state of the cluster)")
+	flags.StringVar(&r.Role, "role", api.RoleRun, "`ROLE` of the key: read (sees the work of its team), "+
+		"run (its own tasks), operate (also all tasks and nodes), admin (also keys and the cluster), "+
+		"backup (only to save the state of the cluster)")
 	flags.StringVar(&r.Name, "name", "", "`NAME` that describes the key in lists")
 	flags.StringVar(&r.Team, "team", "", "`NAME` of a team, whose keys see, cancel and read the same tasks (default: the key has tasks of its own)")
 	flags.IntVar(&rate, "rate", 0, "`N` requests per second at each control node; 0: no limit (default: set by the control nodes)")
@@ -100,8 +103,9 @@ func keyTable(keys []api.Key, now time.Time) *cli.Table {
 	t := cli.NewTable("KEY", "NAME", "TEAM", "ROLE", "RATE", "CONCURRENCY", "QUOTA", "CEILINGS", "AGE", "REVOKED",
 		"EXPIRES", "USED")
 	for _, k := range keys {
-		t.Add(k.ID, k.Name, cmp.Or(k.Team, "-"), k.Role, limitText(k.Rate), limitText(k.Concurrency), limitText(k.Quota), ceilingText(k.Ceilings), cli.Age(k.CreatedAt, now), cli.Age(k.RevokedAt, now),
-			expiryCell(&k, now), k.LastUsed)
+		t.Add(k.ID, k.Name, cmp.Or(k.Team, "-"), k.Role,
+			limitText(k.Rate), limitText(k.Concurrency), limitText(k.Quota), ceilingText(k.Ceilings),
+			cli.Age(k.CreatedAt, now), cli.Age(k.RevokedAt, now), expiryCell(&k, now), k.LastUsed)
 	}
 	return t
 }

@@ -17,7 +17,8 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "revoke KEY", Args: cobra.MatchAll(cli.ExactlyOne("a key"), refuseTeam),
 		Short:   "Revoke a key by its id or name, at once and permanently, and list what depends on it",
 		Example: "  ecsctl keys revoke --dry-run crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"}
-	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, and drop their webhooks; those of its team's other keys continue")
+	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, "+
+		"and drop their webhooks; those of its team's other keys continue")
 	dryRun := c.Flags().Bool("dry-run", false, "only list what depends on the key")
 	var isLastAdmin bool
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {

@@ -17,8 +17,10 @@ import (
 )
 
 func keysUpdate(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "update KEY", Short: "Change the expiry, limits and quotas of a key; running tasks continue", Args: cli.ExactlyOne("a key"),
-		Long: "Change the expiry, limits and quotas of a key. KEY is its id, its name, or team:NAME for the quotas\nof a team, which all its keys share. Running tasks continue.",
+	c := &cobra.Command{Use: "update KEY", Short: "Change the expiry, limits and quotas of a key; running tasks continue",
+		Args: cli.ExactlyOne("a key"),
+		Long: "Change the expiry, limits and quotas of a key. KEY is its id, its name, or team:NAME for the quotas\n" +
+			"of a team, which all its keys share. Running tasks continue.",
 		Example: "  ecsctl keys update crawler --max-running 20 --max-cpus 8 --max-memory 16GiB --max-run 1h\n" +
 			"  ecsctl keys update team:ci --networks none --registries 127.0.0.1:5000 --capabilities none --weight 2\n" +
 			"  ecsctl keys update agent --hosts 'packages.example.com,*.example.org,github.com:22'\n" +
@@ -107,7 +109,8 @@ func findKey(ctx context.Context, client *api.Client, ref string) (*api.Key, err
 	case byTeam:
 		return nil, cli.UnknownName(fmt.Errorf("no key belongs to the team %q", team), cli.ListsKeys)
 	}
-	return nil, cli.UnknownName(fmt.Errorf("there is no key %q; keys of an htpasswd file have no quotas or expiry, and are rotated or revoked by editing their line on every control node", ref), cli.ListsKeys)
+	return nil, cli.UnknownName(fmt.Errorf("there is no key %q; keys of an htpasswd file have no quotas or expiry, "+
+		"and are rotated or revoked by editing their line on every control node", ref), cli.ListsKeys)
 }
 
 // showKey prints the details of a key.

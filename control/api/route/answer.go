@@ -116,7 +116,8 @@ func (h *Problems) problemFor(r *Request, err error) *api.Problem {
 	case errors.As(err, new(*auth.ExpiredError)):
 		p = &api.Problem{Code: api.CodeUnauthorized, Detail: err.Error()}
 	case errors.Is(err, auth.ErrWrongSecret): // the answer does not tell whether the key exists
-		p = &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster, or its secret was replaced"}
+		p = &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, " +
+			"or the key was revoked or belongs to another cluster, or its secret was replaced"}
 	case errors.As(err, &excess):
 		p = problemOfExcess(excess)
 	case errors.As(err, &refused):

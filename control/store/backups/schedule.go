@@ -114,9 +114,9 @@ func (s *Service) canImproveOn(last state.Backup) bool {
 	return (last.ResultsReleased || lacksChecksum) && hasSpace
 }
 
-// awaitRetry pauses after a failed backup. The pause ends early when a failing store recovers, when a change begins to
-// wait for which no backup has been tried yet, or when ctx ends. hasFailed says that the store failed before the
-// backup, during which it may have recovered.
+// awaitRetry pauses after a failed backup. The pause ends early when a failing store recovers, when a new change needs
+// an extra backup, or when ctx ends. hasFailed says whether the store was failing when the backup began, so that a
+// recovery during the backup counts too.
 func (s *Service) awaitRetry(ctx context.Context, pause time.Duration, hasFailed bool) {
 	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()

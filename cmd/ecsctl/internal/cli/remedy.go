@@ -96,7 +96,9 @@ func remedyOfOne(err error) string {
 	case errors.Is(err, errRefused):
 		return "\n(is the cluster running? `ecsctl dev up` starts one on this machine; use ECS_ENDPOINT or --endpoint for another one)"
 	case errors.Is(err, &api.Problem{Code: api.CodeUnauthorized}):
-		return "\n(check ECS_KEY and ECS_SECRET, or --api-key and --api-secret: `ecsctl dev status` prints those of a dev cluster on this machine; for other clusters an admin can rotate, extend or create a key with `ecsctl keys`)"
+		return "\n(check ECS_KEY and ECS_SECRET, or --api-key and --api-secret: " +
+			"`ecsctl dev status` prints those of a dev cluster on this machine; " +
+			"for other clusters an admin can rotate, extend or create a key with `ecsctl keys`)"
 	}
 	return ""
 }

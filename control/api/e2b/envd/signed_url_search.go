@@ -48,8 +48,8 @@ type signers struct {
 	computed  map[signer]stampedTokens // guarded by the lock in the field turn
 }
 
-// stampedTokens are the access tokens of a signer, with the stamps that its key had (see auth.Authenticator), and
-// their e2b.Generation.
+// stampedTokens caches the access tokens of a signer. They are outdated once the stamps of its key's secrets
+// (see auth.Authenticator) or the sandbox's e2b.Generation have changed.
 type stampedTokens struct {
 	tokens             []string // two during the overlap of a rotation
 	stamps, generation string
