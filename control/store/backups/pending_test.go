@@ -23,6 +23,8 @@ func whileRunning(t *testing.T, f func(n *node)) {
 		var running sync.WaitGroup
 		t.Cleanup(running.Wait)
 		running.Go(func() { _ = n.Run(t.Context()) })
+		// Goroutines that wake at the same instant run in any order, so the test acts between the node's checks.
+		time.Sleep(time.Second / 2)
 		f(n)
 	})
 }
