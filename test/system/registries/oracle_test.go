@@ -18,6 +18,7 @@ import (
 
 	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/scale"
 )
 
 // store is one of the two image stores of Docker Engine. Each has its own registry client.
@@ -54,7 +55,8 @@ func TestNoImageCrashesTheEngine(t *testing.T) {
 }
 
 // compare checks that the engine pulls the image of each behaviour, and that a task runs it in both runtimes. The
-// engine and each runtime get a separate registry and image, and the same time limit.
+// engine and each runtime get a separate registry and image, and the same time limit. Without the tag long, only the
+// default runtime is tried, because Docker Engine takes most of the time in the other two cases.
 func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
 	docker, err := client.NewClientWithOpts(client.WithHost(s.engine.Host()), client.WithAPIVersionNegotiation())
 	must(t, err)
@@ -87,7 +89,8 @@ func (s *stage) compare(t *testing.T, all []behaviour, limit time.Duration) {
 				printed(t, s.newOwner(t).Run(t, 0, req), h.img)
 			}
 		}
-		t.Run(b.name, func(t *testing.T) { together(t, tests) })
+		onlyDefault := map[string]func(*testing.T){"default": tests["default"]}
+		t.Run(b.name, func(t *testing.T) { together(t, scale.Of(onlyDefault, tests)) })
 	})
 }
 
