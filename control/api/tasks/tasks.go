@@ -139,12 +139,13 @@ func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	before, saved := h.State.Snapshot(), t.Saved
+	before, saved, wasPaused := h.State.Snapshot(), t.Saved, t.Paused != nil
 	if t.State != task.Finished {
 		if t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace); err != nil {
 			return err
 		}
-		if saved != nil && t.State == task.Finished { // a paused sandbox ends at once
+		// A paused sandbox ends at once. A running one may have ended too, if this node has read it late.
+		if wasPaused && saved != nil && t.State == task.Finished {
 			route.NoteHeldLayers(w, before, h.State.Snapshot(), t.Owner, saved.Digest)
 		}
 	}
