@@ -8,6 +8,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -30,6 +31,9 @@ func (s *Server) Leading() (term uint64, leading bool) {
 	term, leading, _ = s.replica.Leadership()
 	return term, leading
 }
+
+// Starting reports whether this node still reads its log and its snapshot.
+func (s *Server) Starting() bool { return !wait.IsClosed(s.replica.Ready()) }
 
 // Snapshot returns this node's current replicated state.
 func (s *Server) Snapshot() *state.Snapshot { return s.store.Snapshot() }

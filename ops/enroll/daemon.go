@@ -67,6 +67,22 @@ func Connect(ctx context.Context, dir string) (d Daemon, err error) {
 	}
 }
 
+// awaitData waits until a control node has read its data, and returns it with the state that it has then.
+func (d Daemon) awaitData(ctx context.Context) (_ Daemon, err error) {
+	for giveUp := time.Now().Add(startTimeout); d.About.Starting; {
+		if time.Now().After(giveUp) {
+			return d, errors.New("the control node is still reading its data: wait, then run this command again")
+		}
+		if err = wait.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return d, err
+		}
+		if d.About, err = d.Admin.About(ctx); err != nil {
+			return d, err
+		}
+	}
+	return d, nil
+}
+
 // NotRunning reports whether err means that no daemon listens on the admin socket.
 func NotRunning(err error) bool {
 	return errors.Is(err, admin.ErrNotRunning) || errors.Is(err, fs.ErrNotExist)

@@ -3,6 +3,7 @@ package enroll
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ecs/internal/daemon/admin"
@@ -18,13 +19,18 @@ func (d fakeDaemon) About() admin.About { return d.about }
 
 func serveDaemon(t *testing.T, dir string, about admin.About) {
 	t.Helper()
+	serveNode(t, dir, fakeDaemon{about: about})
+}
+
+func serveNode(t *testing.T, dir string, node admin.Node) {
+	t.Helper()
 	l, err := admin.Listen(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	served := make(chan error, 1)
-	go func() { served <- admin.Serve(ctx, l, fakeDaemon{about: about}) }()
+	go func() { served <- admin.Serve(ctx, l, node) }()
 	t.Cleanup(func() { cancel(); <-served })
 }
 
@@ -71,5 +77,27 @@ func TestTheDaemonThatJoinsIsFound(t *testing.T) {
 	serveDaemon(t, defaultDirs[0], admin.About{Role: "control"})
 	if _, err := FindJoining(t.Context(), defaultDirs[0], "agent"); err == nil || !strings.Contains(err.Error(), "has the role control") {
 		t.Errorf("got %v for a control node as an agent", err)
+	}
+}
+
+// restartedControl reads its data until it was asked twice.
+type restartedControl struct {
+	admin.Node
+	asked atomic.Int32
+}
+
+func (c *restartedControl) About() admin.About {
+	about := admin.About{Role: "control", API: "https://c1:8448", Starting: c.asked.Add(1) <= 2}
+	if !about.Starting {
+		about.Controls = 3
+	}
+	return about
+}
+
+func TestARestartedControlNodeIsNotTakenForOneWithoutACluster(t *testing.T) {
+	dir := t.TempDir()
+	serveNode(t, dir, new(restartedControl))
+	if got, err := FindControl(t.Context(), dir); err != nil || got.About.Controls != 3 {
+		t.Errorf("got %+v, %v; want a member of a cluster", got.About, err)
 	}
 }

@@ -99,7 +99,8 @@ func (f Founder) Control(ctx context.Context) (Daemon, error) {
 	return d, f.checkReachable(d.About.API)
 }
 
-// FindControl finds the control node of a data directory. If there is none, the error says what to do.
+// FindControl finds the control node of a data directory, and waits until it has read its data. If there is none, or
+// that takes too long, the error says what to do.
 func FindControl(ctx context.Context, dir string) (Daemon, error) {
 	d, err := Connect(ctx, dir)
 	switch {
@@ -107,6 +108,8 @@ func FindControl(ctx context.Context, dir string) (Daemon, error) {
 		return d, usage.Errorf("the daemon with the data directory %s is an %s, and this command needs a control node", dir, d.About.Role)
 	case err == nil && d.About.API == "":
 		return d, ErrOlderDaemon
+	case err == nil && d.About.Starting:
+		return d.awaitData(ctx)
 	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
 		return d, usage.Errorf("run this command as root, with sudo")
 	case !NotRunning(err):
