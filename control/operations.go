@@ -32,7 +32,7 @@ func (s *Server) Leading() (term uint64, leading bool) {
 	return term, leading
 }
 
-// Starting reports whether this node still reads its log and its snapshot.
+// Starting reports whether this node is still reading its log and its snapshot.
 func (s *Server) Starting() bool { return !wait.IsClosed(s.replica.Ready()) }
 
 // Snapshot returns this node's current replicated state.

@@ -74,7 +74,8 @@ type operated struct {
 // About implements admin.Node.
 func (n operated) About() admin.About {
 	id, a := n.o.node.Identity(), n.about
-	a.Starting = n.Starting() // first, because the other fields are valid only once it is false
+	// Starting is read first. Otherwise it could be false beside values that were read before the start was complete.
+	a.Starting = n.Starting()
 	a.ID, a.Cluster, a.State, a.Member = id.ID, id.Cluster, n.Standing(), n.Joined()
 	a.Gossip, a.Controls = n.Members.Addr(), n.Controls()
 	scheme, _, _ := strings.Cut(a.API, "://")

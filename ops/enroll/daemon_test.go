@@ -80,7 +80,7 @@ func TestTheDaemonThatJoinsIsFound(t *testing.T) {
 	}
 }
 
-// restartedControl reads its data until it was asked twice.
+// restartedControl reports Starting in its first two responses, and then a cluster of three control nodes.
 type restartedControl struct {
 	admin.Node
 	asked atomic.Int32

@@ -144,7 +144,8 @@ func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
 		if t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace); err != nil {
 			return err
 		}
-		// A paused sandbox ends at once. A running one may have ended too, if this node has read it late.
+		// The notice is only for a paused sandbox, which ends at once. The state alone does not identify one, because a
+		// follower may return a running sandbox only after its agent has reported the end.
 		if wasPaused && saved != nil && t.State == task.Finished {
 			route.NoteHeldLayers(w, before, h.State.Snapshot(), t.Owner, saved.Digest)
 		}

@@ -71,7 +71,7 @@ type About struct {
 	Raft string `json:"raft,omitzero"`
 	// Controls is the number of control nodes in a control node's cluster, 0 if it has none.
 	Controls int `json:"controls,omitzero"`
-	// Starting reports that a control node still reads its data, so Member and Controls say nothing yet.
+	// Starting reports that a control node is still reading its data, so Member and Controls are not valid yet.
 	Starting bool `json:"starting,omitzero"`
 	// Awaits is set if the daemon has no certificate yet. The daemon continues when these files exist and a
 	// client calls Start.
