@@ -90,12 +90,13 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// TestTheManualStaysShort counts words as wc -w does, in all Markdown files that are not generated.
+// TestTheManualStaysShort counts words as wc -w does, in all Markdown files that are not generated. The
+// changelog does not count, because it grows with every release.
 func TestTheManualStaysShort(t *testing.T) {
 	const most, mostInReadme = 75_000, 900
 	files, words := readRepository(t), 0
 	for name, content := range files {
-		if isPage(name) && !isGenerated(content) {
+		if isPage(name) && !isGenerated(content) && name != "CHANGELOG.md" {
 			words += len(strings.Fields(content))
 		}
 	}
