@@ -225,6 +225,7 @@ func (s *Server) replicaConfig() replica.Config {
 	// The scheduler, the comparer and the enforcer need the replica, so they do not exist yet.
 	c.Compose = func(batch []state.Command) func([]state.Outcome) { return s.scheduler.Compose(batch) }
 	c.Applied, c.Restored = s.applied, s.history.Restored
+	c.History = s.history.Records
 	c.Marked = func(sn *state.Snapshot) { s.comparer.Marked(sn) }
 	c.Unapplied = func(entries iter.Seq[[]byte]) { s.enforcer.ObeyStored(entries) }
 	c.Announced = s.raftAddresses

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ecs/control/state"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // Config configures a Node. Zero values of the fields that DefaultConfig sets mean its
@@ -65,6 +66,9 @@ type Config struct {
 	// Restored, if set, is called with the state of a snapshot, at the start and when the leader has
 	// sent one. No entry is applied until it returns.
 	Restored func(sn *state.Snapshot)
+
+	// History, if set, is called between two entries, and returns what a snapshot keeps beside the state.
+	History func() []*ecsv1.OwnerHistory
 
 	// Unapplied, if set, is called once at the start, before Raft answers anybody, with the stored entries that
 	// follow the snapshot. They may not be committed, and are applied only when a leader says that they are.

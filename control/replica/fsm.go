@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ecs/control/state"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // errHalted is the result of all entries after one that could not be applied.
@@ -23,6 +24,7 @@ type fsm struct {
 	applied   func(term uint64, sn *state.Snapshot) // Config.Applied
 	marked    func(sn *state.Snapshot)              // Config.Marked
 	restored  func(sn *state.Snapshot)              // Config.Restored
+	history   func() []*ecsv1.OwnerHistory          // Config.History
 	fail      func(error)                           // stops the node
 	halted    bool
 }
@@ -61,12 +63,16 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	return outcomes
 }
 
-// Snapshot implements raft.FSM. The state is immutable, so nothing is copied.
+// Snapshot implements raft.FSM. The state is immutable, so only the history is copied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted {
 		return nil, errHalted
 	}
-	return snapshot{f.store.Snapshot()}, nil
+	s := snapshot{state: f.store.Snapshot()}
+	if f.history != nil {
+		s.history = f.history()
+	}
+	return s, nil
 }
 
 // Restore implements raft.FSM, at start and when the leader sends a snapshot.
@@ -87,11 +93,14 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-type snapshot struct{ state *state.Snapshot }
+type snapshot struct {
+	state   *state.Snapshot
+	history []*ecsv1.OwnerHistory
+}
 
 // Persist implements raft.FSMSnapshot.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.state.Write(sink); err != nil {
+	if err := s.state.WriteWithHistory(sink, s.history); err != nil {
 		return errors.Join(fmt.Errorf("save snapshot %s: %w", sink.ID(), err), sink.Cancel())
 	}
 	return sink.Close()

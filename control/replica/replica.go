@@ -138,7 +138,7 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 	up.transport.addresses.announced = n.cfg.Announced
 	up.transport.awaitDisk = log.awaitDisk
 	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied,
-		marked: n.cfg.Marked, restored: n.cfg.Restored, fail: n.failure.report}
+		marked: n.cfg.Marked, restored: n.cfg.Restored, history: n.cfg.History, fail: n.failure.report}
 	err := errors.Join(stores.dropOutdatedLog(n.cfg.Logger), n.gate.loadIncarnation(stores.Stable))
 	if err == nil && n.cfg.Unapplied != nil {
 		n.cfg.Unapplied(stores.afterSnapshot)

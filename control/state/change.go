@@ -6,6 +6,7 @@ import (
 	"ecs/control/state/tree"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // stamped is a command with the time and the log version that its proposer gave it.
@@ -29,6 +30,7 @@ type change struct {
 	justFinished []*task.Task // by this entry, like departed
 	departed     []Departures
 	forgotten    []task.ID                  // see Snapshot.Forgotten
+	history      []*ecsv1.OwnerHistory      // see Snapshot.History
 	recounted    map[string]*OwnerRecord    // see changeWaiting
 	reserved     map[task.NodeID]*task.Node // see reserve
 	lastUsage    *Usage                     // the last result of usageOn, which no snapshot shares yet
@@ -106,6 +108,7 @@ func (c *change) commit() (*Snapshot, func()) {
 		justFinished: c.justFinished,
 		departed:     c.departed,
 		forgotten:    c.forgotten,
+		history:      c.history,
 		deliveries:   c.deliveries,
 
 		tasks:    c.tasks.Commit(),

@@ -33,7 +33,7 @@ func (a timeEntry) less(b timeEntry) bool {
 type seqEntry struct {
 	seq    uint64
 	id     fixedID
-	traits Traits // 0 until the task has finished
+	traits Traits // zero until the task has finished
 }
 
 func (a seqEntry) less(b seqEntry) bool { return a.seq < b.seq }

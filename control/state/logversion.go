@@ -31,6 +31,7 @@ const (
 	logVersionMissedTime    = 10
 	logVersionLostPrograms  = 10
 	logVersionFailedResume  = 10
+	logVersionHistory       = 10
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task

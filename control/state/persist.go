@@ -41,7 +41,14 @@ func (sn *Snapshot) format() uint32 {
 // the tasks by Seq, the prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, backups, secrets, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
-func (sn *Snapshot) Write(w io.Writer) error {
+func (sn *Snapshot) Write(w io.Writer) error { return sn.WriteWithHistory(w, nil) }
+
+// WriteWithHistory is like Write, but adds the records of package history if the log version allows them. They are no
+// part of the state, because each control node counts them by its own clock.
+func (sn *Snapshot) WriteWithHistory(w io.Writer, history []*ecsv1.OwnerHistory) error {
+	if sn.LogVersion() < logVersionHistory {
+		history = nil
+	}
 	out := bufio.NewWriterSize(yielding{w}, 64<<10)
 	header := &ecsv1.SnapshotHeader{
 		Format: sn.format(),
@@ -77,6 +84,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		BackupPending: sn.backups.Pending,
 		Secrets:       uint64(sn.secrets.byName.Len()),
 		Schedules:     uint64(sn.schedules.byName.Len()),
+		Histories:     uint64(len(history)),
 	}
 	sn.settings.writeTo(header)
 	if notes := sn.storeNotes; notes != (NoteStore{}) {
@@ -84,6 +92,9 @@ func (sn *Snapshot) Write(w io.Writer) error {
 	}
 	records := recordWriter{out: out}
 	records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}})
+	for _, m := range history {
+		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_History{History: m}})
+	}
 	for n := range sn.Nodes() {
 		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}})
 	}
@@ -211,6 +222,7 @@ func (c *change) read(r *bufio.Reader) error {
 		what  string
 		take  func(*ecsv1.SnapshotRecord) error
 	}{
+		{header.GetHistories(), "history", c.readHistory},
 		{header.GetNodes(), "node", c.readNode},
 		{header.GetImageRecords(), "record of an image or of registry credentials", c.readImageRecord},
 		{header.GetBatchRecords(), "record of a batch", c.batches.reader()},
@@ -263,6 +275,17 @@ func readRecords(r *bufio.Reader, count uint64, what string, take func(*ecsv1.Sn
 	}
 	return nil
 }
+
+func (c *change) readHistory(m *ecsv1.SnapshotRecord) error {
+	if m.GetHistory() == nil {
+		return fmt.Errorf("unexpected record %T", m.GetKind())
+	}
+	c.history = append(c.history, m.GetHistory())
+	return nil
+}
+
+// History returns the records of WriteWithHistory. Only the state directly after Restore has them.
+func (sn *Snapshot) History() []*ecsv1.OwnerHistory { return sn.history }
 
 func (c *change) readPrewarm(m *ecsv1.SnapshotRecord) error {
 	w := toPrewarm(m.GetWish())

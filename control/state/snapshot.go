@@ -6,6 +6,7 @@ import (
 
 	"ecs/control/state/tree"
 	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // Snapshot is the whole replicated state at one index of the log. It never changes and
@@ -18,6 +19,7 @@ type Snapshot struct {
 	justFinished []*task.Task
 	departed     []Departures
 	forgotten    []task.ID
+	history      []*ecsv1.OwnerHistory
 
 	cluster     string
 	incarnation uint64

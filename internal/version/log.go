@@ -30,6 +30,7 @@ package version
 //	   stored secrets, rules that add headers, and secrets of single items; batches with a name, with
 //	   the columns of their table or without items; schedules (release 1.4.0)
 //	10 tasks wait for an outage of their image's source; a node that is undrained is no longer set aside;
+//	   snapshots carry the history of the last day;
 //	   backups have checksums, and release deleted results if the store is full;
 //	   revocations, rotations and changed secrets are noted until a backup has them;
 //	   an outage does not use up the time of a saved sandbox;

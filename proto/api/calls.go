@@ -92,6 +92,8 @@ type ListOptions struct {
 	Image  string   // without a tag or digest, it matches all of them
 	Node   string   // the name or id of a node on which the task has or had an attempt
 	Batch  string   // the id of the batch of which the task is an item
+	// Since and Until select the tasks that waited, ran or finished between these times. Either may be zero.
+	Since, Until time.Time
 }
 
 // List returns one page of tasks, newest first.
@@ -112,6 +114,11 @@ func (o ListOptions) query() url.Values {
 	}
 	if o.Failed {
 		query.Set("failed", "true")
+	}
+	for name, at := range map[string]time.Time{"since": o.Since, "until": o.Until} {
+		if !at.IsZero() {
+			query.Set(name, at.UTC().Format(time.RFC3339Nano))
+		}
 	}
 	for name, value := range map[string]string{"cursor": o.Cursor, "owner": o.Owner, "image": o.Image, "node": o.Node, "batch": o.Batch} {
 		if value != "" {

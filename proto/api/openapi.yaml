@@ -110,6 +110,14 @@ paths:
           in: query
           description: Lists only tasks that are items of the batch with this id.
           schema: {type: string}
+        - name: since
+          in: query
+          description: Lists only tasks that had not finished before this time.
+          schema: {type: string, format: date-time}
+        - name: until
+          in: query
+          description: 'Lists only tasks that were submitted before this time. With `since`, you get the tasks that waited, ran or finished between the two times.'
+          schema: {type: string, format: date-time}
         - name: owner
           in: query
           description: 'The API key whose tasks you want to see, or `*` for all keys. You need the role `operate` to see the tasks of other keys.'
@@ -3004,9 +3012,13 @@ paths:
       summary: Get the overview
       description: |
         Summarizes the caller's current tasks and the tasks of the last hour, as the dashboard shows them. Operators
-        also get the nodes, grouped by zone. The call works while the cluster has no leader. If the responding node has
-        restarted within the hour, its counts may lack tasks that were deleted before the restart.
+        also get the nodes, grouped by zone. The call works while the cluster has no leader. The counts include tasks
+        that have been deleted since.
       parameters:
+        - name: hours
+          in: query
+          description: Adds `periods` and `total` for this many hours before now.
+          schema: {type: integer, minimum: 1, maximum: 24}
         - name: owner
           in: query
           description: 'The API key whose tasks you want to see, or `*` for all keys. You need the role `operate` to see the tasks of other keys.'
@@ -4720,12 +4732,14 @@ components:
         has_leader: {type: boolean, description: 'Whether the responding node knows a leader. If the node knows none, the other fields may be outdated.'}
         minutes: {type: array, items: {$ref: '#/components/schemas/Period'}, description: 'One entry for each of the last 60 minutes. The current minute is last.'}
         hour: {$ref: '#/components/schemas/Period', description: The total of the entries in `minutes`.}
+        periods: {type: array, items: {$ref: '#/components/schemas/Period'}, description: 'Only with `hours`. One entry for each minute of one hour, or for each quarter of several hours. The current period is last.'}
+        total: {$ref: '#/components/schemas/Period', description: The total of the entries in `periods`.}
         waiting: {type: integer, description: How many tasks wait for a node or for a retry.}
         running: {type: integer, description: 'How many tasks are assigned to a node, or run there.'}
         reserved: {$ref: '#/components/schemas/Capacity', description: The CPU and memory that the running tasks have reserved.}
         stuck: {$ref: '#/components/schemas/Task', description: 'The oldest task that has waited for a node for more than 30 seconds. An item of a batch does not count while other items of that batch are running.'}
         running_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: The 6 oldest running tasks.}
-        failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 tasks that have failed within the last hour, with the beginning of their output.'}
+        failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 tasks that have failed within the last hour, or within `hours`, with the beginning of their output.'}
         batches: {type: array, items: {$ref: '#/components/schemas/Batch'}, description: 'Up to 6 batches. Unfinished batches come first, followed by the newest finished batches.'}
         cluster:
           type: object

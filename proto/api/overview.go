@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 )
 
@@ -15,6 +16,10 @@ type Overview struct {
 	// Minutes are the last 60 minutes, the current one last, and Hour is their total.
 	Minutes []Period `json:"minutes"`
 	Hour    Period   `json:"hour"`
+	// Periods and Total are like Minutes and Hour, but cover the hours that Client.OverviewOfHours asks for. The periods
+	// of more than one hour are quarter hours.
+	Periods []Period `json:"periods,omitempty"`
+	Total   Period   `json:"total,omitzero"`
 
 	Waiting  int      `json:"waiting"`  // tasks and items that wait for their turn, for a node or for a retry
 	Running  int      `json:"running"`  // tasks that are assigned to a node, or run there
@@ -22,7 +27,7 @@ type Overview struct {
 	// Stuck is the oldest task that has waited for a node for more than 30 seconds. Items do not count
 	// while others of their batch run.
 	Stuck *Task `json:"stuck,omitempty"`
-	// RunningTasks are the 6 oldest running tasks, and FailedTasks the last 6 failures of the hour.
+	// RunningTasks are the 6 oldest running tasks, and FailedTasks the last 6 failures of Total, or else of Hour.
 	RunningTasks []Task `json:"running_tasks"`
 	FailedTasks  []Task `json:"failed_tasks"`
 	// Batches are up to 6 batches: the unfinished ones first, and otherwise the newest.
@@ -32,7 +37,7 @@ type Overview struct {
 	Cluster *ClusterSummary `json:"cluster,omitempty"`
 }
 
-// Period has the totals of a minute or an hour. A task counts in the period in which it finished, and
+// Period has the totals of a span of time. A task counts in the period in which it finished, and
 // its resources count in the periods in which it had them.
 type Period struct {
 	Start     time.Time `json:"start"`
@@ -93,6 +98,13 @@ func (n *Node) Sick() bool {
 // Overview returns the overview of an owner's tasks. owner is as in ListOptions.
 func (c *Client) Overview(ctx context.Context, owner string) (*Overview, error) {
 	return fetch[Overview](ctx, c, call{method: http.MethodGet, path: "/v2/overview", query: ListOptions{Owner: owner}.query()})
+}
+
+// OverviewOfHours is like Overview, but also returns the periods of the last 1 to 24 hours.
+func (c *Client) OverviewOfHours(ctx context.Context, owner string, hours int) (*Overview, error) {
+	query := ListOptions{Owner: owner}.query()
+	query.Set("hours", strconv.Itoa(hours))
+	return fetch[Overview](ctx, c, call{method: http.MethodGet, path: "/v2/overview", query: query})
 }
 
 // DashboardLink signs a browser in to the dashboard. It works once, on any control node.

@@ -162,7 +162,9 @@ func tasksList(e *cli.Env) *cobra.Command {
 	f.declare(c, 20, "list at most `N` tasks; --quiet and --format list all unless this is set")
 	json := cli.JSONFlag(c)
 	states := c.Flags().StringArray("state", nil, "only tasks in `STATE`: pending (which includes paused), assigned, running, paused or finished")
-	owner := c.Flags().String("owner", "", "only tasks of another `KEY`, or of all keys with '*'; requires the role operate")
+	owner := c.Flags().String("owner", "", "only tasks of another `KEY`, of team:NAME, or of all keys with '*'; requires the role operate")
+	since := c.Flags().String("since", "", "only tasks that had not finished before `TIME`, such as 2026-03-01T03:00:00Z, or 8h for 8 hours ago")
+	until := c.Flags().String("until", "", "only tasks that were submitted before `TIME`, written as for --since")
 	all := c.Flags().BoolP("all", "a", false, "list all tasks")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		limit := f.limit
@@ -176,10 +178,28 @@ func tasksList(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if q.Since, err = parseTime("--since", *since); err != nil {
+			return err
+		}
+		if q.Until, err = parseTime("--until", *until); err != nil {
+			return err
+		}
 		q.Owner = *owner
 		return f.list(c.Context(), e, q, *json)
 	}
 	return c
+}
+
+// parseTime parses the value of a flag as a time, or as a duration before now. An empty value gives the zero time.
+func parseTime(flag, text string) (time.Time, error) {
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return time.Now().Add(-ago), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if text != "" && err != nil {
+		return at, cli.Usagef("%s must be a time such as 2026-03-01T03:00:00Z, or a duration such as 8h", flag)
+	}
+	return at, nil
 }
 
 // psFinished is how many tasks the table of ps has at most if it includes finished tasks.

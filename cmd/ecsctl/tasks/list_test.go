@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/cli/clitest"
@@ -33,6 +34,20 @@ func TestTasksAreFoundByTheBeginningOfTheirID(t *testing.T) {
 	}
 	if got, err := Find(t.Context(), client, "zzz"); err != nil || got != "zzz" {
 		t.Errorf("without one: got %s, %v", got, err)
+	}
+}
+
+func TestTimesAreMomentsOrDurationsBeforeNow(t *testing.T) {
+	if got, err := parseTime("--since", "2026-03-01T04:00:00+01:00"); err != nil || got.UTC().Hour() != 3 {
+		t.Errorf("a moment: got %v, %v", got, err)
+	}
+	if got, err := parseTime("--since", "8h"); err != nil || time.Since(got).Round(time.Hour) != 8*time.Hour {
+		t.Errorf("a duration: got %v, %v", got, err)
+	}
+	for _, text := range []string{"yesterday", "-8h"} {
+		if _, err := parseTime("--since", text); err == nil {
+			t.Errorf("%s was accepted", text)
+		}
 	}
 }
 

@@ -103,6 +103,9 @@ func (r taskRow) Badge() badge {
 // Failed reports whether the task has failed.
 func (r taskRow) Failed() bool { return r.Badge().Tone == "bad" }
 
+// Name returns the name that the task was given, or "".
+func (r taskRow) Name() string { return brief(terminal.Plain(r.Spec.Labels[api.NameLabel])) }
+
 // Label returns the label that is most likely to name the task, as name=value, or "" if it has none.
 func (r taskRow) Label() string {
 	for _, name := range append([]string{"name", "job"}, slices.Sorted(maps.Keys(r.Spec.Labels))...) {

@@ -22,6 +22,8 @@ type overviewView struct {
 	Concerns          []concern
 	Tone              string // "bad" only if an operator has to act
 	Charts            []chart
+	Timeline          timeline
+	Ranges            []choice
 	Now, Failures     []taskRow
 	BatchRows         []batchRow
 	Zones             []zoneView
@@ -41,11 +43,15 @@ type zoneView struct {
 
 func overviewPage(t *request) error {
 	v := new(overviewView)
-	if err := t.v.Ask("/v2/overview?"+t.owned(url.Values{}).Encode(), &v.Overview); err != nil {
+	hours := cmp.Or(t.query("hours").Get("hours"), "1")
+	if err := t.v.Ask("/v2/overview?"+t.owned(url.Values{"hours": {hours}}).Encode(), &v.Overview); err != nil {
 		return err
 	}
+	for _, n := range []int{1, 6, 12, 24} {
+		v.Ranges = append(v.Ranges, choice{plural(n, "hour"), fmt.Sprint(base, "?hours=", n), hours == fmt.Sprint(n)})
+	}
 	v.Now, v.Failures, v.BatchRows = t.rows(v.RunningTasks), t.rows(v.FailedTasks), batchRows(v.Batches)
-	v.Charts = chartsOf(&v.Overview)
+	v.Charts, v.Timeline = chartsOf(&v.Overview), timelineOf(&v.Overview)
 	if !v.HasLeader {
 		v.concern("the cluster has no leader, so it accepts and places no tasks; if this lasts, most of its control nodes are unreachable", "", "")
 	}

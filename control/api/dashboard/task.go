@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -66,7 +67,7 @@ func taskPage(t *request) error {
 	}
 	v.readHosts(t)
 	live := v.readOutput(t)
-	return t.render(http.StatusOK, "task", page{Title: "Task " + v.ID, Nav: "tasks", Live: live, Data: v})
+	return t.render(http.StatusOK, "task", page{Title: cmp.Or(v.Name(), "Task "+v.ID), Nav: "tasks", Live: live, Data: v})
 }
 
 // readOutput adds what the task's agent has. It returns the address of the page's next update, if any.

@@ -2,11 +2,14 @@ package dashboard
 
 import (
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
@@ -17,6 +20,8 @@ const (
 	maxRequests = 10
 	// allOwners is the owner in requests for the tasks of all keys.
 	allOwners = "*"
+	// formTime is the format of the times in a form, which are in UTC.
+	formTime = "2006-01-02T15:04"
 )
 
 // choice is a link among several, of which one leads to the current page.
@@ -99,11 +104,37 @@ var taskTabs = []struct {
 	{text: "Failed", failed: []string{"true"}},
 }
 
+// taskQuery translates the visitor's filter for the API.
+func (t *request) taskQuery(f url.Values) (url.Values, error) {
+	q := t.owned(f)
+	if f.Has("team") {
+		if f.Has("owner") {
+			return nil, &api.Problem{Status: http.StatusBadRequest, Title: "Two owners", Code: api.CodeBadRequest,
+				Detail: "the filter has both a team and a key; go back, and clear one of the two"}
+		}
+		q.Del("team")
+		q.Set("owner", access.TeamOwner(f.Get("team")))
+	}
+	for _, name := range []string{"since", "until"} {
+		if at, err := time.Parse(formTime, f.Get(name)); err == nil { // the API judges any other text
+			q.Set(name, at.Format(time.RFC3339))
+		}
+	}
+	return q, nil
+}
+
 // listTasks returns the tasks that match both the visitor's filter and the page's own.
 func listTasks(t *request, own url.Values) (*taskList, error) {
-	f := t.query("state", "failed", "label", "image", "node", "batch", "owner", "cursor")
+	f := t.query("state", "failed", "label", "image", "node", "batch", "owner", "team", "since", "until", "cursor")
+	if team, ok := access.TeamOf(f.Get("owner")); ok && !f.Has("team") {
+		f.Del("owner")
+		f.Set("team", team)
+	}
 	v := &taskList{Filter: f, Operates: t.operates()}
-	q := t.owned(f)
+	q, err := t.taskQuery(f)
+	if err != nil {
+		return nil, err
+	}
 	maps.Copy(q, own)
 	for range maxRequests {
 		var list api.TaskList

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"ecs/control/api/route"
@@ -41,7 +42,7 @@ type Resource struct {
 // Routes returns the routes of the resource.
 func (h *Resource) Routes() []route.Route {
 	return []route.Route{
-		{Method: "GET", Path: "/v2/overview", Role: access.Read, Handle: h.get, Query: "owner"},
+		{Method: "GET", Path: "/v2/overview", Role: access.Read, Handle: h.get, Query: "owner hours"},
 	}
 }
 
@@ -50,9 +51,13 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	hours, err := strconv.Atoi(r.Query.Get("hours")) // 0 if it is absent
+	if r.Query.Has("hours") && (err != nil || hours < 1 || hours > history.MaxHours) {
+		return route.BadParameter("hours", fmt.Sprintf("must be a number between 1 and %d", history.MaxHours))
+	}
 	sn, info := h.State.Snapshot(), h.Cluster.Info()
 	v := api.Overview{Time: h.Now().UTC(), HasLeader: info.Leader != "", Batches: currentBatches(sn, owner)}
-	h.addTasks(&v, sn, owner)
+	h.addTasks(&v, sn, owner, hours)
 	for _, t := range v.FailedTasks { // only these come with output
 		h.Audit.Read(r, t.Owner, "task", t.ID)
 	}
@@ -63,8 +68,8 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, v)
 }
 
-// addTasks adds the running tasks and the history.
-func (h *Resource) addTasks(v *api.Overview, sn *state.Snapshot, owner string) {
+// addTasks adds the running tasks and the history. Unless hours is 0, it also adds the periods of that many hours.
+func (h *Resource) addTasks(v *api.Overview, sn *state.Snapshot, owner string, hours int) {
 	var running, oldest []*task.Task
 	for t := range sn.Live() {
 		if owner == history.AllOwners || t.Owner == owner {
@@ -73,8 +78,12 @@ func (h *Resource) addTasks(v *api.Overview, sn *state.Snapshot, owner string) {
 			addCapacity(&v.Reserved, t.Spec.Resources.Reserved())
 		}
 	}
-	report := h.History.Report(owner, slices.Values(running))
-	v.Minutes, v.Hour, v.Running = report.Minutes, report.Hour, len(running)
+	report := h.History.Report(owner, 1, slices.Values(running))
+	v.Minutes, v.Hour, v.Running = report.Periods, report.Total, len(running)
+	if hours > 0 {
+		report = h.History.Report(owner, hours, slices.Values(running))
+		v.Periods, v.Total = report.Periods, report.Total
+	}
 	v.RunningTasks, v.FailedTasks = []api.Task{}, []api.Task{}
 	for _, t := range oldest {
 		v.RunningTasks = append(v.RunningTasks, codec.RenderTask(t, sn))

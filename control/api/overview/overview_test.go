@@ -35,6 +35,15 @@ func TestOverviewHasWhatTheKeyMaySee(t *testing.T) {
 	check(apitest.Bob, "", "0 0 0, 0 waiting, 0 CPU for [], failed []")
 	w.Problem(ask(apitest.Bob, "?owner=*"), http.StatusForbidden, api.CodeForbidden)
 
+	for query, periods := range map[string]int{"": 0, "?hours=1": 60, "?hours=24": 96} {
+		if o := check(apitest.Alice, query, all); len(o.Periods) != periods || (o.Total.Failed == 2) != (periods > 0) {
+			t.Errorf("%s: got %d periods and %+v", query, len(o.Periods), o.Total)
+		}
+	}
+	for _, hours := range []string{"", "0", "25", "1h"} {
+		w.Problem(ask(apitest.Alice, "?hours="+hours), http.StatusBadRequest, api.CodeBadRequest)
+	}
+
 	// The overview needs no leader, and a node that starts from a snapshot has the same history.
 	w.Behind, w.ClusterInfo.Leader = true, ""
 	var snapshot bytes.Buffer

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
@@ -114,6 +115,8 @@ type filter struct {
 	image  string              // empty: any
 	nodes  []task.NodeID       // an attempt must have been on one of them; empty: any
 	batch  task.ID             // empty: any
+	since  time.Time           // the task must not have finished before this time; zero: any
+	until  time.Time           // the task must have been submitted before this time; zero: any
 	limit  int
 	before uint64 // only tasks with a lower Seq; 0: start with the newest
 }
@@ -155,6 +158,15 @@ func filterOf(r *route.Request, sn *state.Snapshot) (filter, error) {
 	if r.Query.Get("failed") != "" {
 		f.failed = &failed
 	}
+	if f.since, err = timeOf(r, "since"); err != nil {
+		return f, err
+	}
+	if f.until, err = timeOf(r, "until"); err != nil {
+		return f, err
+	}
+	if !f.until.IsZero() && f.until.Before(f.since) {
+		return f, route.BadParameter("until", "must not be earlier than since")
+	}
 	if f.limit, err = r.Limit(api.DefaultList, api.MaxList); err != nil {
 		return f, err
 	}
@@ -168,6 +180,16 @@ func filterOf(r *route.Request, sn *state.Snapshot) (filter, error) {
 	return f, nil
 }
 
+// timeOf parses a query parameter that is a time. If it is absent, the time is zero.
+func timeOf(r *route.Request, name string) (time.Time, error) {
+	text := r.Query.Get(name)
+	at, err := time.Parse(time.RFC3339, text)
+	if text != "" && err != nil {
+		return at, route.BadParameter(name, "must be a time such as 2026-03-01T03:00:00Z; in a URL, write + as %2B")
+	}
+	return at, nil
+}
+
 func (f *filter) matches(t *task.Task) bool {
 	switch {
 	case !f.whose.Has(t.Owner, t.SubmittedBy),
@@ -175,6 +197,8 @@ func (f *filter) matches(t *task.Task) bool {
 		f.failed != nil && *f.failed != t.Failed(),
 		f.image != "" && !f.matchesImage(t.Spec.Image),
 		f.nodes != nil && !slices.ContainsFunc(t.Attempts, f.matchesNode),
+		t.State == task.Finished && t.FinishedAt.Before(f.since),
+		!f.until.IsZero() && !t.SubmittedAt.Before(f.until),
 		f.batch != "" && t.Batch != f.batch:
 		return false
 	}
@@ -197,8 +221,9 @@ func (f *filter) matchesNode(a task.Attempt) bool { return slices.Contains(f.nod
 
 // traits returns the traits that every matching task has. The snapshot uses them to skip other tasks cheaply.
 func (f *filter) traits() (all []state.Traits) {
+	all = append(all, state.TraitActive(f.since, f.until))
 	if f.failed != nil && *f.failed {
-		all = append(all, state.TraitFailed)
+		all = append(all, state.TraitFailed())
 	}
 	if f.image != "" {
 		all = append(all, state.TraitImage(f.image))

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/api/tasks"
@@ -36,6 +37,38 @@ func TestListsFilterByFailureImageAndNode(t *testing.T) {
 	}
 	if got := apitest.DecodeAs[api.TaskList](t, w.Do(http.MethodGet, "/v2/tasks?failed=true", "")); apitest.IDsOf(got.Tasks) != "t3 t2" || got.Next != "" {
 		t.Errorf("behind many other tasks, the first page has %q", apitest.IDsOf(got.Tasks))
+	}
+}
+
+func TestListsFilterByTime(t *testing.T) {
+	w := apitest.NewWorld(t)
+	night := time.Now().Add(-8 * time.Hour).Truncate(time.Hour).UTC()
+	minute := func(n int) time.Time { return night.Add(time.Duration(n) * time.Minute) }
+	add := func(id task.ID, owner string, from, to int) {
+		spec := task.Spec{Image: "busybox:1"}.WithDefaults(task.V2, false)
+		w.ApplyAt(minute(from), state.Submit{Task: &task.Task{ID: id, Owner: owner, State: task.Pending, Spec: spec}})
+		if to > 0 {
+			w.ApplyAt(minute(to), state.Stop{Task: id, Outcome: task.Cancelled})
+		}
+	}
+	add("early", apitest.Alice, 0, 9)
+	add("long", apitest.Alice, 1, 30)
+	add("unfinished", apitest.Alice, 2, 0)
+	add("edge", apitest.Alice, 3, 10)
+	add("foreign", apitest.Bob, 11, 12)
+	add("late", apitest.Alice, 20, 21)
+	for i := range tasks.MaxScanned + 1 { // they must not push the night off the first page
+		add(task.ID(fmt.Sprint("morning", i)), apitest.Alice, 300, 301)
+	}
+	since, until := "since="+minute(10).Format(time.RFC3339), "until="+minute(20).Format(time.RFC3339)
+	for query, want := range map[string]string{until: "edge unfinished long early", since + "&" + until: "edge unfinished long"} {
+		got := apitest.DecodeAs[api.TaskList](t, w.Do(http.MethodGet, "/v2/tasks?"+query, ""))
+		if apitest.IDsOf(got.Tasks) != want || got.Next != "" {
+			t.Errorf("%s: got %q, want %q", query, apitest.IDsOf(got.Tasks), want)
+		}
+	}
+	for _, query := range []string{"since=yesterday", "until=03:00", until + "&since=" + minute(21).Format(time.RFC3339)} {
+		w.Problem(w.Do(http.MethodGet, "/v2/tasks?"+query, ""), http.StatusBadRequest, api.CodeBadRequest)
 	}
 }
 

@@ -48,7 +48,7 @@ func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "POST", Path: "/v2/tasks", Role: access.Run, Handle: h.submit, Query: "wait max_inline", Body: route.UpTo(api.MaxBodyV2)},
 		{Method: "GET", Path: "/v2/tasks", Role: access.Read, Handle: h.list,
-			Query: "limit cursor owner failed image node batch state... label..."},
+			Query: "limit cursor owner failed image node batch since until state... label..."},
 		{Method: "GET", Path: "/v2/tasks/:id", Role: access.Read, Handle: h.get, Query: "wait max_inline"},
 		{Method: "DELETE", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.remove},
 		{Method: "POST", Path: "/v2/tasks/:id/cancel", Role: access.Run, Handle: h.cancel, Query: "grace wait max_inline"},

@@ -1,9 +1,8 @@
-// Package history sums up the tasks of the last hour by minute, for the overview.
+// Package history sums up finished tasks for the overview: the last hour by minute, and the last day by quarter hour.
 //
-// Every control node counts for itself while it applies the log, so a change of leader loses
-// nothing, and reading costs the same however many tasks have finished. Nothing is stored: a node
-// that starts from a snapshot counts the tasks in it, and misses those that were deleted before.
-// The package starts no goroutine.
+// Every control node counts for itself while it applies the log, so a change of leader loses nothing, and reading costs
+// the same however many tasks have finished. Raft's snapshots carry the sums, so a node that restarts or joins also
+// knows about the tasks that have been deleted. The package starts no goroutine.
 package history
 
 import (
@@ -13,33 +12,54 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
 const (
-	// Minutes is the length of the history, including the current minute.
-	Minutes = 60
+	// MaxHours is the length of the history.
+	MaxHours = 24
 	// AllOwners stands for the tasks of all owners together.
 	AllOwners = "*"
 	// keptFailures is how many of an owner's last failed tasks are remembered.
 	keptFailures = 6
 )
 
+// scale divides the time before now into periods.
+type scale struct {
+	length int64 // of a period, in seconds
+	count  int64 // including the current period
+}
+
+var (
+	minutes  = scale{length: 60, count: 60}
+	quarters = scale{length: 15 * 60, count: 4 * MaxHours}
+)
+
+// period is a part of a scale. Its fields are in seconds, and start counts from 1970.
+type period struct{ start, length int64 }
+
+// at returns the period that contains a time.
+func (s scale) at(t time.Time) period { return period{t.Unix() - t.Unix()%s.length, s.length} }
+
+// start returns when the oldest period begins, if the newest one contains now.
+func (s scale) start(now time.Time) time.Time {
+	return time.Unix(s.at(now).start-(s.count-1)*s.length, 0).UTC()
+}
+
 // History has the sums. Its methods may be called concurrently.
 type History struct {
 	now func() time.Time
 
-	mu     sync.Mutex
-	first  int64 // the oldest minute that is kept, since 1970
-	owners map[string]*ledger
-	nodes  map[task.NodeID]nodeRecord
+	mu        sync.Mutex
+	hour, day time.Time // when the oldest minute and the oldest quarter hour begin
+	owners    map[string]*ledger
+	nodes     map[task.NodeID]nodeRecord
 }
 
 // ledger is the history of one owner.
 type ledger struct {
-	minutes  map[int64]*sums
+	periods  map[period]*sums
 	failures []failure // the newest first
 }
 
@@ -53,9 +73,6 @@ func New(now func() time.Time) *History {
 	return &History{now: now, owners: make(map[string]*ledger), nodes: make(map[task.NodeID]nodeRecord)}
 }
 
-func minuteOf(t time.Time) int64     { return t.Unix() / 60 }
-func startOf(minute int64) time.Time { return time.Unix(minute*60, 0).UTC() }
-
 // Finished counts tasks that have just finished.
 func (h *History) Finished(tasks []*task.Task) {
 	h.mu.Lock()
@@ -63,109 +80,112 @@ func (h *History) Finished(tasks []*task.Task) {
 	h.forgetOld(h.now())
 	for _, t := range tasks {
 		h.count(t)
-	}
-}
-
-// Restored replaces the history by that of the tasks in a snapshot.
-func (h *History) Restored(sn *state.Snapshot) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	clear(h.owners)
-	clear(h.nodes)
-	h.forgetOld(h.now())
-	for t := range sn.FinishedSince(startOf(h.first)) {
-		h.count(t)
+		h.countAttempts(t)
 	}
 }
 
 func (h *History) forgetOld(now time.Time) {
-	first := minuteOf(now) - Minutes + 1
-	if first == h.first {
+	if minutes.start(now).Equal(h.hour) {
 		return
 	}
-	h.first = first
+	h.hour, h.day = minutes.start(now), quarters.start(now)
 	for owner, l := range h.owners {
-		maps.DeleteFunc(l.minutes, func(minute int64, _ *sums) bool { return minute < first })
-		l.failures = slices.DeleteFunc(l.failures, func(f failure) bool { return minuteOf(f.at) < first })
-		if len(l.minutes) == 0 {
+		maps.DeleteFunc(l.periods, func(p period, _ *sums) bool { return !h.keeps(p) })
+		if len(l.periods) == 0 {
 			delete(h.owners, owner)
 		}
 	}
-	maps.DeleteFunc(h.nodes, func(_ task.NodeID, r nodeRecord) bool { return r.minute < first })
+	maps.DeleteFunc(h.nodes, func(_ task.NodeID, r nodeRecord) bool { return r.at.Before(h.hour) })
+}
+
+func (h *History) keeps(p period) bool {
+	if p.length == minutes.length {
+		return p.start >= h.hour.Unix()
+	}
+	return p.start >= h.day.Unix()
 }
 
 func (h *History) count(t *task.Task) {
-	last := minuteOf(t.FinishedAt)
-	if last < h.first { // the log is being applied again after a restart
-		return
-	}
-	for _, owner := range [...]string{AllOwners, t.Owner} {
-		l := h.owners[owner]
-		if l == nil {
-			l = &ledger{minutes: make(map[int64]*sums)}
-			h.owners[owner] = l
+	for _, s := range [...]scale{minutes, quarters} {
+		last := s.at(t.FinishedAt)
+		if !h.keeps(last) { // the log is being applied again after a restart
+			continue
 		}
-		l.at(last).countEnd(t)
-		spread(t, t.FinishedAt, l.at)
-		if t.Failed() {
-			l.failures = slices.Insert(l.failures[:min(len(l.failures), keptFailures-1)], 0, failure{t.ID, t.FinishedAt})
+		for _, owner := range [...]string{AllOwners, t.Owner} {
+			l := h.ledgerOf(owner)
+			l.at(last).countEnd(t)
+			s.spread(t, t.FinishedAt, l.at)
+			if s == quarters && t.Failed() {
+				earlier := l.failures[:min(len(l.failures), keptFailures-1)]
+				l.failures = slices.Insert(earlier, 0, failure{t.ID, t.FinishedAt})
+			}
 		}
 	}
-	h.countAttempts(t)
 }
 
-func (l *ledger) at(minute int64) *sums {
-	s := l.minutes[minute]
-	if s == nil {
-		s = new(sums)
-		l.minutes[minute] = s
+func (h *History) ledgerOf(owner string) *ledger {
+	if h.owners[owner] == nil {
+		h.owners[owner] = &ledger{periods: make(map[period]*sums)}
 	}
-	return s
+	return h.owners[owner]
 }
 
-// Report is the last hour of one owner, or of all.
+func (l *ledger) at(p period) *sums {
+	if l.periods[p] == nil {
+		l.periods[p] = new(sums)
+	}
+	return l.periods[p]
+}
+
+// Report is the last hours of one owner, or of all.
 type Report struct {
-	Minutes  []api.Period // the oldest first
-	Hour     api.Period
+	Periods  []api.Period // the oldest first
+	Total    api.Period
 	Failures []task.ID // the newest first; their tasks may have been deleted
 }
 
-// Report returns an owner's last hour. The history knows only finished tasks, so the caller passes the owner's running tasks, and Report
-// adds the resources that they have reserved so far.
-func (h *History) Report(owner string, running iter.Seq[*task.Task]) Report {
+// Report returns an owner's last hour by minute, or up to MaxHours by quarter hour. The history knows only finished
+// tasks, so the caller passes the owner's running tasks, and Report adds the resources that they have reserved so far.
+func (h *History) Report(owner string, hours int, running iter.Seq[*task.Task]) Report {
+	s := minutes
+	if hours > 1 {
+		s = scale{length: quarters.length, count: 4 * int64(hours)}
+	}
 	now := h.now()
-	first := minuteOf(now) - Minutes + 1
-	var minutes [Minutes]sums
+	first, length := s.start(now), time.Duration(s.length)*time.Second
+	all := make([]sums, s.count)
 	for t := range running {
-		spread(t, now, func(minute int64) *sums { return &minutes[minute-first] })
+		s.spread(t, now, func(p period) *sums { return &all[(p.start-first.Unix())/s.length] })
 	}
-	r := Report{Failures: h.addFinished(owner, now, &minutes)}
-	var hour sums
-	for i := range minutes {
-		start := startOf(first + int64(i))
-		r.Minutes = append(r.Minutes, minutes[i].period(start, min(time.Minute, now.Sub(start))))
-		hour.add(&minutes[i])
+	r := Report{Failures: h.addFinished(owner, s, now, all)}
+	var total sums
+	for i := range all {
+		start := first.Add(time.Duration(i) * length)
+		r.Periods = append(r.Periods, all[i].period(start, min(length, now.Sub(start))))
+		total.add(&all[i])
 	}
-	r.Hour = hour.period(startOf(first), now.Sub(startOf(first)))
+	r.Total = total.period(first, now.Sub(first))
 	return r
 }
 
-// addFinished adds an owner's sums to the minutes up to now, and returns the owner's last failures.
-func (h *History) addFinished(owner string, now time.Time, minutes *[Minutes]sums) (failures []task.ID) {
+// addFinished adds an owner's sums to all periods of a scale up to now, and returns the owner's last failures in them.
+func (h *History) addFinished(owner string, s scale, now time.Time, all []sums) (failures []task.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forgetOld(now)
-	l := h.owners[owner]
+	l, first := h.owners[owner], s.start(now)
 	if l == nil {
 		return nil
 	}
-	for i := range minutes {
-		if s := l.minutes[h.first+int64(i)]; s != nil {
-			minutes[i].add(s)
+	for i := range all {
+		if found := l.periods[period{first.Unix() + int64(i)*s.length, s.length}]; found != nil {
+			all[i].add(found)
 		}
 	}
 	for _, f := range l.failures {
-		failures = append(failures, f.id)
+		if !f.at.Before(first) {
+			failures = append(failures, f.id)
+		}
 	}
 	return failures
 }

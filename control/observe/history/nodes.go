@@ -3,6 +3,7 @@ package history
 import (
 	"math/bits"
 	"slices"
+	"time"
 
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -14,8 +15,8 @@ const keptAttempts = 20
 // nodeRecord says how a node's last attempts have ended.
 type nodeRecord struct {
 	ended  int
-	failed uint32 // one bit for each attempt, the newest in the lowest
-	minute int64  // of the newest
+	failed uint32    // one bit for each attempt, the newest in the lowest
+	at     time.Time // when the task of the newest has finished
 }
 
 // sayNothing are the outcomes that say nothing about how a node runs programs.
@@ -25,11 +26,11 @@ var sayNothing = []task.Outcome{task.Cancelled, task.Paused, task.NodeLost, task
 func (h *History) countAttempts(t *task.Task) {
 	for i := range t.Attempts {
 		a := &t.Attempts[i]
-		if slices.Contains(sayNothing, a.Outcome) || minuteOf(a.EndedAt) < h.first {
+		if slices.Contains(sayNothing, a.Outcome) || a.EndedAt.Before(h.hour) {
 			continue
 		}
 		r := h.nodes[a.Node]
-		r.ended, r.minute = min(keptAttempts, r.ended+1), minuteOf(t.FinishedAt)
+		r.ended, r.at = min(keptAttempts, r.ended+1), t.FinishedAt
 		r.failed = r.failed << 1 & (1<<keptAttempts - 1)
 		if i < len(t.Attempts)-1 || !t.Result.Succeeded() {
 			r.failed |= 1

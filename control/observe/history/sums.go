@@ -56,11 +56,11 @@ func (s *sums) countEnd(t *task.Task) {
 	}
 }
 
-// spread adds the resources of a task's attempts to the minutes in which they were on nodes, within the hour that ends at the given time.
-// Usage is only measured for a whole attempt, so it is spread evenly.
-func spread(t *task.Task, until time.Time, at func(minute int64) *sums) {
+// spread adds the resources of a task's attempts to the periods in which they were on nodes, within the scale that ends
+// at the given time. Usage is only measured for a whole attempt, so it is spread evenly.
+func (s scale) spread(t *task.Task, until time.Time, at func(period) *sums) {
 	reserved := load{float64(t.Spec.Resources.MilliCPU), float64(t.Spec.Resources.Reserved().Memory)}
-	oldest := startOf(minuteOf(until) - Minutes + 1).UnixNano()
+	oldest := s.start(until).UnixNano()
 	for i := range t.Attempts {
 		a := &t.Attempts[i]
 		from, to := a.PlacedAt.UnixNano(), until.UnixNano()
@@ -72,11 +72,11 @@ func spread(t *task.Task, until time.Time, at func(minute int64) *sums) {
 			used = load{1000 * float64(r.Usage.CPU) / float64(to-from), float64(r.Usage.MemoryPeak)}
 		}
 		for from = max(from, oldest); from < to; {
-			minute := from / int64(time.Minute)
-			end := min(to, (minute+1)*int64(time.Minute))
-			s, seconds := at(minute), float64(end-from)/float64(time.Second)
-			s.reserved.add(reserved, seconds)
-			s.used.add(used, seconds)
+			p := s.at(time.Unix(0, from))
+			end := min(to, (p.start+p.length)*int64(time.Second))
+			sum, seconds := at(p), float64(end-from)/float64(time.Second)
+			sum.reserved.add(reserved, seconds)
+			sum.used.add(used, seconds)
 			from = end
 		}
 	}
@@ -98,7 +98,7 @@ func (s *sums) period(start time.Time, length time.Duration) api.Period {
 }
 
 // histogram counts durations in bins that grow by 9% each. It has only the bins that are in use,
-// sorted, because there are two histograms for each owner and minute, and most have few tasks.
+// sorted, because there are two histograms for each owner and period, and most have few tasks.
 type histogram []bin
 
 type bin struct{ number, count int32 }

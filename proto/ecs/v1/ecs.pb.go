@@ -9742,6 +9742,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_HeldFolder
 	//	*SnapshotRecord_Secret
 	//	*SnapshotRecord_Schedule
+	//	*SnapshotRecord_History
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10000,6 +10001,15 @@ func (x *SnapshotRecord) GetSchedule() *Schedule {
 	return nil
 }
 
+func (x *SnapshotRecord) GetHistory() *OwnerHistory {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_History); ok {
+			return x.History
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -10100,6 +10110,10 @@ type SnapshotRecord_Schedule struct {
 	Schedule *Schedule `protobuf:"bytes,300,opt,name=schedule,proto3,oneof"`
 }
 
+type SnapshotRecord_History struct {
+	History *OwnerHistory `protobuf:"bytes,80,opt,name=history,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -10148,6 +10162,245 @@ func (*SnapshotRecord_Secret) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Schedule) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
+
+// OwnerHistory has what an owner's tasks have done in the last day. Package history explains the fields.
+type OwnerHistory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Periods       []*HistoryPeriod       `protobuf:"bytes,2,rep,name=periods,proto3" json:"periods,omitempty"`
+	Failures      []*HistoryFailure      `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnerHistory) Reset() {
+	*x = OwnerHistory{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnerHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnerHistory) ProtoMessage() {}
+
+func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
+func (*OwnerHistory) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *OwnerHistory) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *OwnerHistory) GetPeriods() []*HistoryPeriod {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
+}
+
+func (x *OwnerHistory) GetFailures() []*HistoryFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+type HistoryPeriod struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Start          int64                  `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`   // in seconds since 1970
+	Length         int64                  `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"` // in seconds
+	Succeeded      int64                  `protobuf:"varint,3,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed         int64                  `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
+	Cancelled      int64                  `protobuf:"varint,5,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Waited         []int32                `protobuf:"varint,6,rep,packed,name=waited,proto3" json:"waited,omitempty"` // pairs of a bin's number and its count
+	Ran            []int32                `protobuf:"varint,7,rep,packed,name=ran,proto3" json:"ran,omitempty"`       // likewise
+	ReservedCpu    float64                `protobuf:"fixed64,8,opt,name=reserved_cpu,json=reservedCpu,proto3" json:"reserved_cpu,omitempty"`
+	ReservedMemory float64                `protobuf:"fixed64,9,opt,name=reserved_memory,json=reservedMemory,proto3" json:"reserved_memory,omitempty"`
+	UsedCpu        float64                `protobuf:"fixed64,10,opt,name=used_cpu,json=usedCpu,proto3" json:"used_cpu,omitempty"`
+	UsedMemory     float64                `protobuf:"fixed64,11,opt,name=used_memory,json=usedMemory,proto3" json:"used_memory,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *HistoryPeriod) Reset() {
+	*x = HistoryPeriod{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryPeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryPeriod) ProtoMessage() {}
+
+func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
+func (*HistoryPeriod) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *HistoryPeriod) GetStart() int64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetSucceeded() int64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetFailed() int64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetCancelled() int64 {
+	if x != nil {
+		return x.Cancelled
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetWaited() []int32 {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
+}
+
+func (x *HistoryPeriod) GetRan() []int32 {
+	if x != nil {
+		return x.Ran
+	}
+	return nil
+}
+
+func (x *HistoryPeriod) GetReservedCpu() float64 {
+	if x != nil {
+		return x.ReservedCpu
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetReservedMemory() float64 {
+	if x != nil {
+		return x.ReservedMemory
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetUsedCpu() float64 {
+	if x != nil {
+		return x.UsedCpu
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetUsedMemory() float64 {
+	if x != nil {
+		return x.UsedMemory
+	}
+	return 0
+}
+
+type HistoryFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	At            int64                  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryFailure) Reset() {
+	*x = HistoryFailure{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryFailure) ProtoMessage() {}
+
+func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
+func (*HistoryFailure) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *HistoryFailure) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *HistoryFailure) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
@@ -10183,13 +10436,14 @@ type SnapshotHeader struct {
 	Schedules     uint64 `protobuf:"varint,300,opt,name=schedules,proto3" json:"schedules,omitempty"`
 	// Since log version 10.
 	BackupPending map[string]uint64 `protobuf:"bytes,168,rep,name=backup_pending,json=backupPending,proto3" json:"backup_pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see state.Backups
+	Histories     uint64            `protobuf:"varint,80,opt,name=histories,proto3" json:"histories,omitempty"`                                                                                                         // see state.Snapshot.WriteWithHistory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10201,7 +10455,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10214,7 +10468,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -10420,6 +10674,13 @@ func (x *SnapshotHeader) GetBackupPending() map[string]uint64 {
 	return nil
 }
 
+func (x *SnapshotHeader) GetHistories() uint64 {
+	if x != nil {
+		return x.Histories
+	}
+	return 0
+}
+
 type ScheduleTiming struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -10432,7 +10693,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10444,7 +10705,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10457,7 +10718,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -10505,7 +10766,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10517,7 +10778,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10530,7 +10791,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Schedule) GetInput() string {
@@ -10612,7 +10873,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10624,7 +10885,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10637,7 +10898,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -10708,7 +10969,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10720,7 +10981,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10733,7 +10994,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -10777,7 +11038,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10789,7 +11050,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10802,7 +11063,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -10855,7 +11116,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10867,7 +11128,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10880,7 +11141,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -10943,7 +11204,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10955,7 +11216,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10968,7 +11229,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -11005,7 +11266,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11017,7 +11278,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11030,7 +11291,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -11120,7 +11381,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11393,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11406,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -11174,7 +11435,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11186,7 +11447,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11199,7 +11460,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -11233,7 +11494,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11245,7 +11506,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11258,7 +11519,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -11278,7 +11539,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11290,7 +11551,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11303,7 +11564,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -11323,7 +11584,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11335,7 +11596,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11348,7 +11609,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -11377,7 +11638,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11389,7 +11650,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11402,7 +11663,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -11456,7 +11717,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11468,7 +11729,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11481,7 +11742,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Member) GetId() string {
@@ -11649,7 +11910,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11661,7 +11922,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11674,7 +11935,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -11800,7 +12061,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11812,7 +12073,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11825,7 +12086,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -11899,7 +12160,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11911,7 +12172,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11924,7 +12185,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -12008,7 +12269,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12020,7 +12281,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12033,7 +12294,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -12064,7 +12325,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12076,7 +12337,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12089,7 +12350,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -12137,7 +12398,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12149,7 +12410,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12162,7 +12423,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -12181,7 +12442,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12193,7 +12454,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12206,7 +12467,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -12260,7 +12521,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12272,7 +12533,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12285,7 +12546,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -12315,7 +12576,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12327,7 +12588,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12340,7 +12601,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -12575,7 +12836,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12587,7 +12848,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12600,7 +12861,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -12634,7 +12895,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12646,7 +12907,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12659,7 +12920,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Take) GetToken() *Token {
@@ -12722,7 +12983,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12734,7 +12995,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12747,7 +13008,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -12769,7 +13030,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12781,7 +13042,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12794,7 +13055,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -12833,7 +13094,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12845,7 +13106,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12858,7 +13119,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -12912,7 +13173,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12924,7 +13185,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12937,7 +13198,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -12953,7 +13214,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12965,7 +13226,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12978,7 +13239,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -13015,7 +13276,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13027,7 +13288,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13040,7 +13301,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -13091,7 +13352,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13103,7 +13364,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13116,7 +13377,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -13205,7 +13466,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13217,7 +13478,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13230,7 +13491,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -13248,7 +13509,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13260,7 +13521,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13273,7 +13534,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -13288,7 +13549,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13300,7 +13561,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13313,7 +13574,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -13338,7 +13599,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13350,7 +13611,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13363,7 +13624,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -13379,7 +13640,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13391,7 +13652,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13404,7 +13665,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -13448,7 +13709,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13460,7 +13721,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13473,7 +13734,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -13517,7 +13778,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13529,7 +13790,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13542,7 +13803,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -13577,7 +13838,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13589,7 +13850,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13602,7 +13863,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Redirect) GetId() string {
@@ -13633,7 +13894,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13645,7 +13906,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13658,7 +13919,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -13696,7 +13957,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13708,7 +13969,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13721,7 +13982,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -13779,7 +14040,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13791,7 +14052,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13804,7 +14065,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -13854,7 +14115,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13866,7 +14127,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13879,7 +14140,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -13911,7 +14172,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13923,7 +14184,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13936,7 +14197,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 type FilesUnavailableAnswer struct {
@@ -13947,7 +14208,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13959,7 +14220,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13972,7 +14233,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -13987,7 +14248,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13999,7 +14260,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14012,7 +14273,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -14057,7 +14318,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14069,7 +14330,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14082,7 +14343,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -14168,7 +14429,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14180,7 +14441,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14193,7 +14454,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -14227,7 +14488,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14239,7 +14500,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14252,7 +14513,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -14281,7 +14542,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14293,7 +14554,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14306,7 +14567,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -14334,7 +14595,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14346,7 +14607,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14359,7 +14620,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -14378,7 +14639,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14390,7 +14651,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14403,7 +14664,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -14428,7 +14689,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14440,7 +14701,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14453,7 +14714,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -14515,7 +14776,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14527,7 +14788,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14540,7 +14801,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -14564,7 +14825,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14576,7 +14837,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14589,7 +14850,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -14646,7 +14907,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14658,7 +14919,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14671,7 +14932,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Refusal) GetCode() string {
@@ -14703,7 +14964,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14715,7 +14976,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14728,7 +14989,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 type ReadIndexAnswer struct {
@@ -14741,7 +15002,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14753,7 +15014,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14766,7 +15027,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -14793,7 +15054,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14805,7 +15066,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14818,7 +15079,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -14839,7 +15100,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14851,7 +15112,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14864,7 +15125,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -14898,7 +15159,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14910,7 +15171,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14923,7 +15184,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -14944,7 +15205,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14956,7 +15217,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14969,7 +15230,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -15006,7 +15267,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15018,7 +15279,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15031,7 +15292,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -15072,7 +15333,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15084,7 +15345,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15097,7 +15358,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -15161,7 +15422,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15173,7 +15434,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15186,7 +15447,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -15233,7 +15494,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15245,7 +15506,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15258,7 +15519,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -15299,7 +15560,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15311,7 +15572,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15324,7 +15585,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -15351,7 +15612,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15363,7 +15624,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15376,7 +15637,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 type UpgradeAnswer struct {
@@ -15389,7 +15650,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15401,7 +15662,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15414,7 +15675,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -15440,7 +15701,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15452,7 +15713,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15465,7 +15726,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 type GoAnswer struct {
@@ -15477,7 +15738,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15489,7 +15750,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15502,7 +15763,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -15523,7 +15784,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15535,7 +15796,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15548,7 +15809,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -15574,7 +15835,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15586,7 +15847,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15599,7 +15860,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -15624,7 +15885,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15636,7 +15897,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15649,7 +15910,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -15702,7 +15963,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15714,7 +15975,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15727,7 +15988,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -15739,7 +16000,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15751,7 +16012,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15764,7 +16025,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 type DownloadsAnswer struct {
@@ -15776,7 +16037,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15788,7 +16049,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15801,7 +16062,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -15823,7 +16084,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15835,7 +16096,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15848,7 +16109,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -15882,7 +16143,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15894,7 +16155,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15907,7 +16168,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -15926,7 +16187,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15938,7 +16199,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15951,7 +16212,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -15980,7 +16241,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15992,7 +16253,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16005,7 +16266,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -16083,7 +16344,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16095,7 +16356,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16108,7 +16369,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -16145,7 +16406,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16157,7 +16418,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16170,7 +16431,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -16212,7 +16473,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16224,7 +16485,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16237,7 +16498,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -16271,7 +16532,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16283,7 +16544,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16296,7 +16557,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -16316,7 +16577,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16328,7 +16589,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16341,7 +16602,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -16367,7 +16628,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16379,7 +16640,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16392,7 +16653,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -16409,7 +16670,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16421,7 +16682,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16434,7 +16695,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -16476,7 +16737,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16488,7 +16749,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16501,7 +16762,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -16524,7 +16785,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16536,7 +16797,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16549,7 +16810,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -16583,7 +16844,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16595,7 +16856,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16608,7 +16869,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -16626,7 +16887,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16638,7 +16899,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16651,7 +16912,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -16679,7 +16940,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16691,7 +16952,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16704,7 +16965,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Blob) GetId() string {
@@ -16840,7 +17101,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16852,7 +17113,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16865,7 +17126,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Backup) GetId() string {
@@ -16956,7 +17217,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16968,7 +17229,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16981,7 +17242,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -17020,7 +17281,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17032,7 +17293,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17045,7 +17306,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -17101,7 +17362,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17113,7 +17374,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17126,7 +17387,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -17159,7 +17420,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17171,7 +17432,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17184,7 +17445,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -17250,7 +17511,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17262,7 +17523,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17275,7 +17536,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -17335,7 +17596,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17347,7 +17608,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17360,7 +17621,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *Build) GetOwner() string {
@@ -17464,7 +17725,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17476,7 +17737,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17489,7 +17750,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -17519,7 +17780,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17531,7 +17792,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17544,7 +17805,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -17595,7 +17856,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17607,7 +17868,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17620,7 +17881,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -17671,7 +17932,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17683,7 +17944,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17696,7 +17957,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -17748,7 +18009,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17760,7 +18021,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17773,7 +18034,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -17823,7 +18084,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17835,7 +18096,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17848,7 +18109,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -17882,7 +18143,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17894,7 +18155,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17907,7 +18168,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -17927,7 +18188,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17939,7 +18200,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17952,7 +18213,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -17973,7 +18234,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17985,7 +18246,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17998,7 +18259,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -18038,7 +18299,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18050,7 +18311,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18063,7 +18324,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -18139,7 +18400,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18151,7 +18412,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18164,7 +18425,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -18190,7 +18451,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18202,7 +18463,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18215,7 +18476,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -18268,7 +18529,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18280,7 +18541,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18293,7 +18554,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *SavedBase) GetId() string {
@@ -18352,7 +18613,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18364,7 +18625,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18377,7 +18638,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -18425,7 +18686,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18437,7 +18698,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18450,7 +18711,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -18476,7 +18737,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18488,7 +18749,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18501,7 +18762,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -18527,7 +18788,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18539,7 +18800,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18552,7 +18813,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -19520,7 +19781,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\x87\t\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xb9\t\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -19552,8 +19813,31 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\vheld_folder\x18\xe8\x01 \x01(\v2\x12.ecs.v1.HeldFolderH\x00R\n" +
 	"heldFolder\x12/\n" +
 	"\x06secret\x18\xa2\x02 \x01(\v2\x14.ecs.v1.StoredSecretH\x00R\x06secret\x12/\n" +
-	"\bschedule\x18\xac\x02 \x01(\v2\x10.ecs.v1.ScheduleH\x00R\bscheduleB\x06\n" +
-	"\x04kind\"\xf3\t\n" +
+	"\bschedule\x18\xac\x02 \x01(\v2\x10.ecs.v1.ScheduleH\x00R\bschedule\x120\n" +
+	"\ahistory\x18P \x01(\v2\x14.ecs.v1.OwnerHistoryH\x00R\ahistoryB\x06\n" +
+	"\x04kind\"\x89\x01\n" +
+	"\fOwnerHistory\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12/\n" +
+	"\aperiods\x18\x02 \x03(\v2\x15.ecs.v1.HistoryPeriodR\aperiods\x122\n" +
+	"\bfailures\x18\x03 \x03(\v2\x16.ecs.v1.HistoryFailureR\bfailures\"\xc3\x02\n" +
+	"\rHistoryPeriod\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x03R\x05start\x12\x16\n" +
+	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x1c\n" +
+	"\tsucceeded\x18\x03 \x01(\x03R\tsucceeded\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\x03R\x06failed\x12\x1c\n" +
+	"\tcancelled\x18\x05 \x01(\x03R\tcancelled\x12\x16\n" +
+	"\x06waited\x18\x06 \x03(\x05R\x06waited\x12\x10\n" +
+	"\x03ran\x18\a \x03(\x05R\x03ran\x12!\n" +
+	"\freserved_cpu\x18\b \x01(\x01R\vreservedCpu\x12'\n" +
+	"\x0freserved_memory\x18\t \x01(\x01R\x0ereservedMemory\x12\x19\n" +
+	"\bused_cpu\x18\n" +
+	" \x01(\x01R\ausedCpu\x12\x1f\n" +
+	"\vused_memory\x18\v \x01(\x01R\n" +
+	"usedMemory\"4\n" +
+	"\x0eHistoryFailure\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\"\x91\n" +
+	"\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -19588,7 +19872,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0ebackup_failure\x18\xa7\x01 \x01(\tR\rbackupFailure\x12\x19\n" +
 	"\asecrets\x18\xa2\x02 \x01(\x04R\asecrets\x12\x1d\n" +
 	"\tschedules\x18\xac\x02 \x01(\x04R\tschedules\x12Q\n" +
-	"\x0ebackup_pending\x18\xa8\x01 \x03(\v2).ecs.v1.SnapshotHeader.BackupPendingEntryR\rbackupPending\x1aL\n" +
+	"\x0ebackup_pending\x18\xa8\x01 \x03(\v2).ecs.v1.SnapshotHeader.BackupPendingEntryR\rbackupPending\x12\x1c\n" +
+	"\thistories\x18P \x01(\x04R\thistories\x1aL\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\x05value\x18\x02 \x01(\v2\x0f.ecs.v1.SettingR\x05value:\x028\x01\x1aW\n" +
@@ -20240,7 +20525,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 238)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -20347,139 +20632,142 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*TokenUse)(nil),               // 102: ecs.v1.TokenUse
 	(*RevokedCertificate)(nil),     // 103: ecs.v1.RevokedCertificate
 	(*SnapshotRecord)(nil),         // 104: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),         // 105: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 106: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 107: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 108: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 109: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 110: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 111: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 112: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 113: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 114: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 115: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 116: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 117: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 118: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 119: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 120: ecs.v1.Member
-	(*AgentMessage)(nil),           // 121: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 122: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 123: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 124: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 125: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 126: ecs.v1.HandOn
-	(*Taken)(nil),                  // 127: ecs.v1.Taken
-	(*Goodbye)(nil),                // 128: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 129: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 130: ecs.v1.Grant
-	(*Take)(nil),                   // 131: ecs.v1.Take
-	(*CallOff)(nil),                // 132: ecs.v1.CallOff
-	(*Held)(nil),                   // 133: ecs.v1.Held
-	(*HandedOn)(nil),               // 134: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 135: ecs.v1.Leave
-	(*Welcome)(nil),                // 136: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 137: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 138: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 139: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 140: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),            // 141: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 142: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 143: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 144: ecs.v1.HostList
-	(*StatusAnswer)(nil),           // 145: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 146: ecs.v1.Redirect
-	(*Refused)(nil),                // 147: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 148: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 149: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 150: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 151: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 152: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 153: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 154: ecs.v1.AttachInput
-	(*InputData)(nil),              // 155: ecs.v1.InputData
-	(*WindowSize)(nil),             // 156: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 157: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 158: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 159: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 160: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 161: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 162: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 163: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 164: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 165: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 166: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 167: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 168: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 169: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 170: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 171: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 172: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 173: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 174: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 175: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 176: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 177: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 178: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 179: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 180: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 181: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 182: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 183: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 184: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 185: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 186: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 187: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 188: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 189: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 190: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 191: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 192: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 193: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 194: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 195: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 196: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 197: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 198: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 199: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 200: ecs.v1.Blob
-	(*Backup)(nil),                 // 201: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 202: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 203: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 204: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 205: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 206: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 207: ecs.v1.Build
-	(*BuildLine)(nil),              // 208: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 209: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 210: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 211: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 212: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 213: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 214: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 215: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 216: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 217: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 218: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 219: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 220: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 221: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 222: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 223: ecs.v1.NetworkAnswer
-	nil,                            // 224: ecs.v1.Spec.LabelsEntry
-	nil,                            // 225: ecs.v1.Headers.ByHostEntry
-	nil,                            // 226: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 227: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 228: ecs.v1.Node.AttributesEntry
-	nil,                            // 229: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 230: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 231: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 232: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 233: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 234: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 235: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 236: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil),    // 237: ecs.v1.ImageManifest.Layer
+	(*OwnerHistory)(nil),           // 105: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 106: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 107: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 108: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 109: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 110: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 111: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 112: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 113: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 114: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 115: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 116: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 117: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 118: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 119: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 120: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 121: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 122: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 123: ecs.v1.Member
+	(*AgentMessage)(nil),           // 124: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 125: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 126: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 127: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 128: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 129: ecs.v1.HandOn
+	(*Taken)(nil),                  // 130: ecs.v1.Taken
+	(*Goodbye)(nil),                // 131: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 132: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 133: ecs.v1.Grant
+	(*Take)(nil),                   // 134: ecs.v1.Take
+	(*CallOff)(nil),                // 135: ecs.v1.CallOff
+	(*Held)(nil),                   // 136: ecs.v1.Held
+	(*HandedOn)(nil),               // 137: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 138: ecs.v1.Leave
+	(*Welcome)(nil),                // 139: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 140: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 141: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 142: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 143: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),            // 144: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 145: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 146: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 147: ecs.v1.HostList
+	(*StatusAnswer)(nil),           // 148: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 149: ecs.v1.Redirect
+	(*Refused)(nil),                // 150: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 151: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 152: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 153: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 154: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 155: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 156: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 157: ecs.v1.AttachInput
+	(*InputData)(nil),              // 158: ecs.v1.InputData
+	(*WindowSize)(nil),             // 159: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 160: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 161: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 162: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 163: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 164: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 165: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 166: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 167: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 168: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 169: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 170: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 171: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 172: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 173: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 174: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 175: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 176: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 177: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 178: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 179: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 180: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 181: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 182: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 183: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 184: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 185: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 186: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 187: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 188: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 189: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 190: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 191: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 192: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 193: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 194: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 195: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 196: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 197: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 198: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 199: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 200: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 201: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 202: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 203: ecs.v1.Blob
+	(*Backup)(nil),                 // 204: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 205: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 206: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 207: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 208: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 209: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 210: ecs.v1.Build
+	(*BuildLine)(nil),              // 211: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 212: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 213: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 214: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 215: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 216: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 217: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 218: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 219: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 220: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 221: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 222: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 223: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 224: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 225: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 226: ecs.v1.NetworkAnswer
+	nil,                            // 227: ecs.v1.Spec.LabelsEntry
+	nil,                            // 228: ecs.v1.Headers.ByHostEntry
+	nil,                            // 229: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 230: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 231: ecs.v1.Node.AttributesEntry
+	nil,                            // 232: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 233: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 234: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 235: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 236: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 237: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 238: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 239: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil),    // 240: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -20490,16 +20778,16 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	224, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	227, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	156, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	159, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	225, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	226, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	227, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	228, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	229, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	230, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	9,   // 18: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	22,  // 19: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	22,  // 20: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
@@ -20507,7 +20795,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	19,  // 22: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	18,  // 23: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	21,  // 24: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	228, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	231, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	25,  // 26: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	27,  // 27: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	29,  // 28: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -20534,7 +20822,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	92,  // 49: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
 	93,  // 50: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
 	94,  // 51: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	116, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	119, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	28,  // 53: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
 	85,  // 54: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
 	63,  // 55: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
@@ -20549,12 +20837,12 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	80,  // 64: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	57,  // 65: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	58,  // 66: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	200, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	200, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	204, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	205, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	205, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	212, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	203, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	203, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	207, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	208, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	208, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	215, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	41,  // 73: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	42,  // 74: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	43,  // 75: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -20563,23 +20851,23 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	47,  // 78: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	37,  // 79: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	38,  // 80: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	207, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	209, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	210, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	211, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	210, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	212, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	213, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	214, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	40,  // 85: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	201, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	201, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	202, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	204, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	204, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	205, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	10,  // 89: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	109, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	111, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	112, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	114, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
 	45,  // 92: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
 	46,  // 93: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
 	86,  // 94: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
 	87,  // 95: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
 	88,  // 96: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	110, // 97: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	113, // 97: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
 	0,   // 98: ecs.v1.Submit.task:type_name -> ecs.v1.Task
 	24,  // 99: ecs.v1.Register.node:type_name -> ecs.v1.Node
 	31,  // 100: ecs.v1.Register.running:type_name -> ecs.v1.Token
@@ -20599,23 +20887,23 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 114: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
 	15,  // 115: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
 	0,   // 116: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	106, // 117: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	109, // 117: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
 	55,  // 118: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
 	55,  // 119: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
 	55,  // 120: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
 	61,  // 121: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	229, // 122: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	232, // 122: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
 	54,  // 123: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
 	59,  // 124: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
 	65,  // 125: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
 	69,  // 126: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
 	72,  // 127: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
 	74,  // 128: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	230, // 129: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	233, // 129: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
 	11,  // 130: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	231, // 131: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	234, // 131: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
 	81,  // 132: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	232, // 133: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	235, // 133: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
 	98,  // 134: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
 	98,  // 135: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
 	101, // 136: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
@@ -20629,14 +20917,14 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	100, // 144: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
 	100, // 145: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
 	102, // 146: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	105, // 147: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	108, // 147: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
 	24,  // 148: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
 	0,   // 149: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
 	53,  // 150: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
 	98,  // 151: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
 	101, // 152: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
 	103, // 153: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	113, // 154: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	116, // 154: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
 	96,  // 155: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
 	97,  // 156: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
 	54,  // 157: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
@@ -20645,125 +20933,128 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	82,  // 160: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
 	56,  // 161: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
 	55,  // 162: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	200, // 163: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	205, // 164: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	212, // 165: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	207, // 166: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	201, // 167: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	203, // 168: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	203, // 163: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	208, // 164: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	215, // 165: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	210, // 166: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	204, // 167: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	206, // 168: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
 	9,   // 169: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	107, // 170: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	77,  // 171: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	233, // 172: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	234, // 173: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	235, // 174: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	108, // 175: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	115, // 176: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	108, // 177: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 178: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	114, // 179: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	115, // 180: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	108, // 181: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	114, // 182: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	236, // 183: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	163, // 184: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	122, // 185: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	123, // 186: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	125, // 187: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	128, // 188: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	126, // 189: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	127, // 190: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	24,  // 191: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	31,  // 192: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	31,  // 193: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	144, // 194: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	124, // 195: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	31,  // 196: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	17,  // 197: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	23,  // 198: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	31,  // 199: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	136, // 200: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	137, // 201: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	138, // 202: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	143, // 203: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	145, // 204: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	146, // 205: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	147, // 206: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	135, // 207: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	130, // 208: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	131, // 209: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	134, // 210: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	132, // 211: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	144, // 212: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	31,  // 213: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	31,  // 214: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	133, // 215: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	133, // 216: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	133, // 217: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	31,  // 218: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	31,  // 219: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	53,  // 220: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	31,  // 221: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 222: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 223: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 224: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	31,  // 225: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	31,  // 226: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	31,  // 227: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	31,  // 228: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 229: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	31,  // 230: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	31,  // 231: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	31,  // 232: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	31,  // 233: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	31,  // 234: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	155, // 235: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	156, // 236: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	27,  // 237: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	160, // 238: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 239: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	24,  // 240: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	163, // 241: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	27,  // 242: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 243: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	24,  // 244: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	163, // 245: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 246: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 247: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 248: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	163, // 249: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 250: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 251: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 252: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	163, // 253: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	185, // 254: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	31,  // 255: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	31,  // 256: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	188, // 257: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	31,  // 258: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	189, // 259: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	163, // 260: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	103, // 261: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	163, // 262: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	31,  // 263: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	206, // 264: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	206, // 265: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	208, // 266: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	208, // 267: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	237, // 268: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	31,  // 269: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	220, // 270: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	31,  // 271: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	18,  // 272: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 273: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	79,  // 274: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	81,  // 275: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	119, // 276: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	277, // [277:277] is the sub-list for method output_type
-	277, // [277:277] is the sub-list for method input_type
-	277, // [277:277] is the sub-list for extension type_name
-	277, // [277:277] is the sub-list for extension extendee
-	0,   // [0:277] is the sub-list for field type_name
+	110, // 170: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	105, // 171: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	106, // 172: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	107, // 173: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	77,  // 174: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	236, // 175: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	237, // 176: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	238, // 177: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	111, // 178: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	118, // 179: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	111, // 180: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 181: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	117, // 182: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	118, // 183: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	111, // 184: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	117, // 185: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	239, // 186: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	166, // 187: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	125, // 188: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	126, // 189: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	128, // 190: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	131, // 191: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	129, // 192: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	130, // 193: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	24,  // 194: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	31,  // 195: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	31,  // 196: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	147, // 197: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	127, // 198: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	31,  // 199: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	17,  // 200: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	23,  // 201: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	31,  // 202: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	139, // 203: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	140, // 204: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	141, // 205: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	146, // 206: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	148, // 207: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	149, // 208: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	150, // 209: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	138, // 210: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	133, // 211: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	134, // 212: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	137, // 213: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	135, // 214: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	147, // 215: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	31,  // 216: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	31,  // 217: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	136, // 218: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	136, // 219: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	136, // 220: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	31,  // 221: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	31,  // 222: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	53,  // 223: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	31,  // 224: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 225: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 226: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 227: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	31,  // 228: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	31,  // 229: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	31,  // 230: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	31,  // 231: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 232: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	31,  // 233: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	31,  // 234: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	31,  // 235: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	31,  // 236: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	31,  // 237: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	158, // 238: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	159, // 239: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	27,  // 240: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	163, // 241: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 242: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	24,  // 243: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	166, // 244: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	27,  // 245: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 246: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	24,  // 247: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	166, // 248: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	166, // 249: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	166, // 250: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	173, // 251: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	166, // 252: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	166, // 253: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	166, // 254: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	166, // 255: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	166, // 256: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	188, // 257: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	31,  // 258: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	31,  // 259: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	191, // 260: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	31,  // 261: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	192, // 262: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	166, // 263: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	103, // 264: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	166, // 265: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	31,  // 266: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	209, // 267: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	209, // 268: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	211, // 269: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	211, // 270: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	240, // 271: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	31,  // 272: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	223, // 273: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	31,  // 274: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	18,  // 275: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 276: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	79,  // 277: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	81,  // 278: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	122, // 279: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	280, // [280:280] is the sub-list for method output_type
+	280, // [280:280] is the sub-list for method input_type
+	280, // [280:280] is the sub-list for extension type_name
+	280, // [280:280] is the sub-list for extension extendee
+	0,   // [0:280] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -20873,9 +21164,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_HeldFolder)(nil),
 		(*SnapshotRecord_Secret)(nil),
 		(*SnapshotRecord_Schedule)(nil),
+		(*SnapshotRecord_History)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[113].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[121].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[116].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[124].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -20883,8 +21175,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[122].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[129].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[125].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[132].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -20899,8 +21191,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_CallOff)(nil),
 		(*ControlMessage_Hosts)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[147].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[154].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[150].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[157].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -20911,7 +21203,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   238,
+			NumMessages:   241,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

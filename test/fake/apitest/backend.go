@@ -118,9 +118,20 @@ func (b *Backend) NewID() task.ID {
 // Apply commits one command, like the leader of a cluster with one node.
 func (b *Backend) Apply(c state.Command) state.Outcome {
 	b.T.Helper()
+	return b.commit(c, time.Now)
+}
+
+// ApplyAt is like Apply, with the leader's clock set to a time.
+func (b *Backend) ApplyAt(at time.Time, c state.Command) state.Outcome {
+	b.T.Helper()
+	return b.commit(c, func() time.Time { return at })
+}
+
+func (b *Backend) commit(c state.Command, now func() time.Time) state.Outcome {
+	b.T.Helper()
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
-	entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{state.ToWire(c, time.Now())}})
+	entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{state.ToWire(c, now())}})
 	if err != nil {
 		b.T.Fatal(err)
 	}
