@@ -27,6 +27,7 @@ const (
 	HostUnnamed            HostRefusal = "no_name"              // a connection to port 80 or 443 did not say which name it wants
 	HostDenied             HostRefusal = "denied_address"       // the node lets no task reach the host's address
 	HostTooManyConnections HostRefusal = "too_many_connections" // the task or its owner has too many on the node
+	HostBadRequest         HostRefusal = "bad_request"          // an HTTP request was malformed, or could have revealed a secret
 
 	// These are for the hosts whose requests get added headers.
 	HostNoSecret       HostRefusal = "no_secret"       // a secret is missing, or the agent has not got it

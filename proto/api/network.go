@@ -12,6 +12,7 @@ const (
 	RefusedNoName             = "no_name"              // a connection to port 80 or 443 did not say which name it wants
 	RefusedDeniedAddress      = "denied_address"       // the node lets no task reach the host's address
 	RefusedTooManyConnections = "too_many_connections" // the task or its owner has too many on the node
+	RefusedBadRequest         = "bad_request"          // an HTTP request was malformed, or could have revealed a secret
 
 	// These are for the hosts to whose requests a secret is added.
 	RefusedNoSecret       = "no_secret"       // the secret has been removed, or the task's node has not got it

@@ -116,6 +116,10 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 		switch {
 		case err == nil:
 			err = c.sendRequest(ctx, req, from)
+			if errors.Is(err, errAmbiguous) {
+				// The host has got a part of the request and may be responding, so the program gets only a reset.
+				_ = c.policy.refuse(req.name, task.HostBadRequest)
+			}
 		case errors.Is(err, errAmbiguous):
 			err = fmt.Errorf("%w, and %w", err, c.refuseUnnamed(false))
 		case c.host == nil:
@@ -124,10 +128,7 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 			return nil
 		}
 		if errors.As(err, new(refusedError)) && c.leaveHost() == nil {
-			text := "ECS has refused this request: " + err.Error() + ".\n"
-			const format = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n" +
-				"Connection: close\r\n\r\n%s"
-			c.sendRefusal(fmt.Appendf(nil, format, len(text), text))
+			c.sendRefusal(lastRefusal("403 Forbidden", err.Error()))
 		}
 		if err != nil {
 			return err

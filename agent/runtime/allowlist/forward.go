@@ -60,10 +60,12 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case slices.Contains(refusedMethods, strings.ToUpper(r.Method)):
 		why := fmt.Sprintf("its method could reveal the secret that is added to requests to %s", f.name)
+		f.recordBadRequest()
 		f.refuse(w, http.StatusMethodNotAllowed, why)
 	case asked != f.name:
 		why := fmt.Sprintf("a secret is added to the requests of this connection, so their header Host must be %s",
 			f.name)
+		f.recordBadRequest()
 		f.refuse(w, http.StatusMisdirectedRequest, why)
 	case headers.Missing != "":
 		_ = f.policy.refuse(f.name, task.HostNoSecret)
@@ -132,6 +134,9 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 				keepBody(p.Out)
 			}
 			for name, value := range headers {
+				if name == "Cookie" {
+					value = mergeCookies(value, p.Out.Header[name])
+				}
 				p.Out.Header[name] = []string{value}
 			}
 		},
@@ -159,12 +164,20 @@ func urlAt(host string, r *http.Request) *url.URL {
 	return u
 }
 
+// recordBadRequest lists the host among the task's refused hosts, because one of its requests was refused.
+func (f *forwarder) recordBadRequest() {
+	// net/http also takes a request for malformed if the agent has stopped reading it.
+	if f.lifetime.Err() == nil {
+		_ = f.policy.refuse(f.name, task.HostBadRequest)
+	}
+}
+
 // refuse sends an error response instead of forwarding a request. Each refusal counts against the task's rate limit as
 // much as a new connection does. Refusals are answered at once, so without the limit a program could keep the agent
 // busy by sending such requests in a tight loop.
 func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
 	if f.spend(stepRate/connectionRate) == nil {
-		http.Error(w, "ECS has refused this request: "+why+".", status)
+		http.Error(w, refusalText(why), status)
 		return
 	}
 	// The request is aborted without a response. If the handler simply returned, net/http would send the status 200.

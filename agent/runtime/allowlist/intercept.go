@@ -81,7 +81,7 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 	c.limitReads(0)
 	switch {
 	case err == nil:
-		serveOne(ctx, conn, c.spend, newForwarder(host))
+		serveOne(ctx, conn, newForwarder(host))
 	case !helloParsed:
 		// crypto/tls has rejected the ClientHello, as it does if the server name ends in a dot.
 		_ = c.policy.refuse(name, task.HostUnnamed)
@@ -95,13 +95,17 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 	return nil
 }
 
-// serveOne serves HTTP on one connection until the connection has ended. It calls spend to count reads from the
-// connection towards the task's rate limit.
-func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler) {
+// serveOne serves HTTP on one connection until the connection has ended. Reads from the connection count towards the
+// task's rate limit.
+func serveOne(ctx context.Context, conn *tls.Conn, f *forwarder) {
 	l := &oneConnection{closed: make(chan struct{})}
-	l.conn = &metered{Conn: conn, spend: spend, closed: sync.OnceFunc(func() { close(l.closed) })}
+	program := &refusalWriter{
+		metered: &metered{Conn: conn, spend: f.spend, closed: sync.OnceFunc(func() { close(l.closed) })},
+		report:  f.recordBadRequest,
+	}
+	l.conn = program
 	server := &http.Server{
-		Handler:                      h,
+		Handler:                      f,
 		Protocols:                    new(http.Protocols),
 		ErrorLog:                     discardLog,
 		DisableGeneralOptionsHandler: true,
@@ -116,6 +120,7 @@ func serveOne(ctx context.Context, conn *tls.Conn, spend spender, h http.Handler
 			MaxReceiveBufferPerConnection: requestsWindow,
 		},
 	}
+	program.watch(server)
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	_ = server.Serve(l) // Serve always returns the listener's error, which only says that the connection has ended.

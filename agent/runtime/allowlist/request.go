@@ -2,6 +2,7 @@ package allowlist
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -193,12 +194,12 @@ func forwardChunk(to io.Writer, from *lineReader) (more bool, _ error) {
 	digits, _, _ := strings.Cut(line, ";")
 	length, wrong := strconv.ParseUint(strings.TrimRight(digits, " \t"), 16, 63)
 	if err != nil || wrong != nil {
-		return false, errAmbiguous
+		return false, cmp.Or(err, errAmbiguous)
 	}
 	if length == 0 {
 		trailers, values, err := from.fields()
 		if err != nil || len(values) > 0 {
-			return false, errAmbiguous
+			return false, cmp.Or(err, errAmbiguous)
 		}
 		_, err = to.Write(append([]byte("0\r\n"), trailers...))
 		return false, err
@@ -207,7 +208,7 @@ func forwardChunk(to io.Writer, from *lineReader) (more bool, _ error) {
 		return false, err
 	}
 	if rest, err := from.next(); err != nil || rest != "" {
-		return false, errAmbiguous
+		return false, cmp.Or(err, errAmbiguous)
 	}
 	_, err = io.WriteString(to, "\r\n")
 	return true, err

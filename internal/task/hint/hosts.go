@@ -50,6 +50,8 @@ func forRefusal(reason string, hosts []string) Lack {
 		remedy = "a public host, or ask an operator about the agents' settings egress_allow and egress_deny"
 	case api.RefusedTooManyConnections:
 		remedy = "to open fewer connections at a time, and to reuse them"
+	case api.RefusedBadRequest:
+		remedy = "to write % in a URL's path as %25, to avoid TRACE, and to leave the header Host as the URL has it"
 	case api.RefusedNoSecret:
 		remedy = "`ecsctl secrets ls` to check the secret, and read the body of the response, which names the cause"
 	case api.RefusedNotTrusted:
@@ -81,6 +83,8 @@ func refusedBecause(reason string) string {
 		return "the node denies the address, whatever the allowlist says"
 	case api.RefusedTooManyConnections:
 		return "it or its owner had too many connections on the node"
+	case api.RefusedBadRequest:
+		return "the node refused a request that was malformed or could have revealed a secret"
 	case api.RefusedNoSecret:
 		return "a secret for its requests was removed or has changed its kind, or the node has not got it since its agent restarted or the cluster was restored"
 	case api.RefusedNotTrusted:

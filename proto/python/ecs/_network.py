@@ -22,12 +22,14 @@ class RefusedHost:
 
     Five reasons are for allowed hosts. "no_such_host" means that the name has no IPv4 address, and "dns_failed" that
     the name server has failed. "connection_refused", "timed_out" and "unreachable" say why the node could not connect.
+    "bad_request" means that the node refused an HTTP request that was malformed, or could have revealed a secret.
     """
 
     host: str
     reason: Literal[
         "not_listed", "no_name", "denied_address", "too_many_connections", "no_secret", "not_trusted",
         "bad_certificate", "no_such_host", "dns_failed", "connection_refused", "timed_out", "unreachable",
+        "bad_request",
     ]
     last_at: str
 
