@@ -3,10 +3,13 @@ package batch
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/internal/task"
+	"ecs/internal/task/hint"
 )
 
 // leastHeadroom is how many records the state may have beyond those at which results begin to move, before
@@ -37,11 +40,8 @@ func (s *Service) KeepsAll() bool {
 
 // Warning returns what the owner of a new batch should know about it, or "".
 func (s *Service) Warning(b *state.Batch) string {
-	repeats, loses := repeatsMended(s.log.Snapshot(), b), s.cannotKeep(b)
-	if repeats != "" && loses != "" {
-		return repeats + "; also, " + loses
-	}
-	return repeats + loses
+	warnings := []string{repeatsMended(s.log.Snapshot(), b), s.cannotKeep(b), hint.ForProxy(&b.Template.Spec)}
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 }
 
 // cannotKeep says that the cluster cannot keep all results of a new batch. It is empty if it can, as far as

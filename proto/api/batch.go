@@ -160,8 +160,8 @@ type Batch struct {
 	ItemFilesStored int  `json:"item_files_stored,omitzero"`
 	// ResultsGone is how many results the cluster has deleted although the batch still exists.
 	ResultsGone int `json:"results_gone,omitzero"`
-	// Warning says that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded
-	// in an earlier one, and what to do about it. Only the answer to a submission or a retry has it.
+	// Warning says what may not work as meant and what to do about it, for example that the cluster cannot keep all
+	// results of the batch. Only the answer to a submission or a retry has it.
 	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`

@@ -151,7 +151,7 @@ func Codes() []CodeInfo {
 			"Images are kept in the object store. An admin can add one with ecsctl cluster set object_store=URL."},
 		{CodeNoImage, http.StatusNotFound, "There is no such stored image", false,
 			"The image's name begins with ecs.internal/, and the caller's team or key has stored no image of that name. Nothing was accepted."},
-		{CodeNoSecret, http.StatusNotFound, "A stored secret is missing", false,
+		{CodeNoSecret, http.StatusNotFound, "A stored secret cannot be used", false,
 			"The task names a secret that the caller's team or key has not stored, or that cannot be used in that way. Nothing was changed."},
 		{CodeInvalidImage, http.StatusUnprocessableEntity, "The image cannot be stored", false,
 			"A layer or the configuration is damaged or does not match its digest, or no node has the image's platform."},

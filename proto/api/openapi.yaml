@@ -3970,7 +3970,7 @@ components:
         exceeded: {enum: [disk], description: 'The program was killed because it had written more into its container''s files than `resources.disk` allows, or more than its node had space for. The task then has the outcome `exited`, with exit code 137.'}
         signal: {type: string, description: 'The signal that ended the program'}
         reason: {type: string, description: 'Why the task has this outcome, as human-readable text'}
-        warning: {type: string, description: 'Why the finished task may not have done what was meant, even if it has succeeded. For example, an `ENTRYPOINT` in shell form drops arguments. The text is for people.'}
+        warning: {type: string, description: 'Why the task may not do what was meant, even if it succeeds. For example, an `ENTRYPOINT` in shell form drops arguments, and requests through a proxy get no added headers. The text is for people.'}
         hint: {type: string, description: 'A guess at what a failed program may have lacked, based on what the program wrote to stderr. The text is for people, and is absent in lists and events.'}
         stopping: {$ref: '#/components/schemas/Outcome', description: 'If an unfinished task is being stopped, the outcome that it was asked to end with'}
         deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded`, unless it has finished before. `timeouts.total` sets the deadline, and `POST /v2/tasks/{id}/deadline` moves it. With `on_deadline`, the task may be paused instead, or get a later deadline if it is in use at that time. A paused task has no deadline.'}
@@ -4332,7 +4332,7 @@ components:
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'The number of items, counted from the first item, whose own files are in the object store'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'A warning with advice on what to do. It says that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. Only the response to a submission or a retry has this field.'}
+        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. Only the response to a submission or a retry has this field.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
         retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
         name: {type: string, description: 'The name with which the batch was submitted. A retry has the name of the batch that it repeats.'}
@@ -4413,7 +4413,8 @@ components:
             Why the connection was refused. `not_listed` means that the allowlist lacks the host. `no_name` means that a
             connection to port 80 or 443 did not say which host name it was for. `denied_address` means that the node
             lets no task reach the host's address. `too_many_connections` means that the task or its owner has too many
-            connections on the node. Three reasons concern hosts that get a secret in a header. `no_secret` means that
+            connections on the node. `bad_request` means that an HTTP request was malformed, or could have revealed a
+            secret. Three reasons concern hosts that get a secret in a header. `no_secret` means that
             the secret has been removed, or that the node has not got it. `not_trusted` means that the program has not
             accepted the task's certificate authority. `bad_certificate` means that the node could not verify the
             server's certificate. Five reasons concern allowed hosts. `no_such_host` means that the name has no IPv4

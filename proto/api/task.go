@@ -271,7 +271,7 @@ type Task struct {
 	// RefusedHosts are the last 32 hosts that a finished task was refused or could not reach, the most recent one last.
 	RefusedHosts []RefusedHost `json:"refused_hosts,omitempty"`
 	Reason       string        `json:"reason,omitempty"`
-	// Warning says why a finished task may not have done what was meant, even if it has succeeded.
+	// Warning says why a task may not do what was meant, even if it succeeds.
 	Warning string `json:"warning,omitempty"`
 	// Hint says what a program that failed may have lacked.
 	Hint string `json:"hint,omitempty"`

@@ -146,6 +146,9 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	canceller.accepted <- task.ID
 	switch {
 	case o.detach:
+		if task.Warning != "" { // an attached command prints it when the task has ended
+			e.Console.SayWarning(task.Warning)
+		}
 		if o.request.Idle && !strings.HasSuffix(task.WaitingBecause, "about to be placed") {
 			s.sayWhyItWaits(task.ID, task.WaitingBecause)
 		}

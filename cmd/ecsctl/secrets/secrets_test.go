@@ -9,16 +9,19 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"ecs/cmd/ecsctl/batch"
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/cmd/ecsctl/run"
 	"ecs/cmd/ecsctl/tasks"
+	"ecs/control/state"
+	"ecs/internal/task"
 	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
 )
 
-var invoke = clitest.Commands(Command, run.Command, tasks.Command)
+var invoke = clitest.Commands(Command, batch.Command, run.Command, tasks.Command)
 
 // expect runs ecsctl as the key alice, checks its status and its output, and returns stdout. No output may have the value hunter2.
 func expect(t *testing.T, endpoint, stdin string, args []string, status int, says ...string) string {
@@ -63,10 +66,36 @@ func TestMistakesAreRefusedBeforeTheValueIsRead(t *testing.T) {
 		"A --host #none": "the host is empty", "A --basic-user me": "add --host", "A --header=": "add --host", "A --host a.test --basic-user me --header A:{}": "leave out",
 		"A --host *.a.test --basic-user me": "--host: must not be a wildcard", "A --host a.test --header A:hunter2": "--header: must be",
 		"A --host a.test --basic-user me:hunter2": "--basic-user: must be",
+
+		"A --host a.test --header A:{} --header B:hunter2": "--header is given more than once",
+		"A --host a.test --basic-user a --basic-user b":    "--basic-user is given more than once",
+		"A --host a.test --basic-user {}":                  "Authorization: Basic {}",
+		"A --host a.test --basic-user {}:x":                "Authorization: Basic {}",
 	} {
 		expect(t, "http://127.0.0.1:1", "", strings.Fields("secrets set "+args), cli.ExitUsage, says)
 	}
 	expect(t, "http://127.0.0.1:1", "", strings.Fields("secrets set A --file hunter2"), 1, "--file: no such file")
+}
+
+func TestTwoSecretsCannotShareAHeader(t *testing.T) {
+	at := apitest.NewWorld(t).URL
+	expect(t, at, "hunter2", strings.Fields("secrets set A --host a.test --header X:{} --header X:{}"), 0)
+	expect(t, at, "hunter2", strings.Fields("secrets set B --host a.test --header x:{}"), 0)
+	expect(t, at, "", strings.Fields("run -d --secret A --secret B --allow-host a.test busybox:1"), cli.ExitService,
+		"secret cannot be used", "leave out one")
+}
+
+func TestAProxyBesideAddedHeadersGetsAWarning(t *testing.T) {
+	w := apitest.NewWorld(t)
+	node := *w.Snapshot().Node("a1")
+	node.Attributes = map[string]string{task.AttributeHosts: "true", task.AttributeHeaders: "true"}
+	w.Apply(state.Register{Node: node})
+	expect(t, w.URL, "hunter2", strings.Fields("secrets set A --host a.test --header X:{}"), 0)
+	const flags = " -d --secret A --allow-host a.test -e HTTPS_PROXY=http://me:hunter2@proxy.test busybox:1 true"
+	const warning = "requests to a.test that follow HTTPS_PROXY"
+	id := expect(t, w.URL, "", strings.Fields("run"+flags), 0, "warning: "+warning)
+	expect(t, w.URL, "", strings.Fields("tasks show "+id), 0, warning)
+	expect(t, w.URL, "item", strings.Fields("batch run"+flags), 0, "warning: "+warning)
 }
 
 func TestAnOldClusterIsNamedAsTheCause(t *testing.T) {

@@ -1,8 +1,10 @@
 package secrets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,6 +23,8 @@ type setOptions struct {
 	request api.SecretRequest
 	file    string
 	hosts   []string
+	// headers and users are lists only so that a second value can be refused.
+	headers, users []string
 }
 
 func set(e *cli.Env) *cobra.Command {
@@ -42,8 +46,8 @@ text of up to 64KiB. A single line loses its line ending, and several lines stay
 	flags := c.Flags()
 	flags.StringVar(&o.file, "file", "", "read the value from `FILE`")
 	flags.StringArrayVar(&o.hosts, "host", nil, "keep the value from programs, and add it to their HTTPS requests to `HOST`; repeat it, or use commas or @FILE")
-	flags.StringVar(&o.request.Header, "header", "", "with --host, the `HEADER` to add, with {} in the place of the value, such as 'Authorization: Bearer {}'")
-	flags.StringVar(&o.request.BasicUser, "basic-user", "", "with --host, send the value as the password of `USER` with Basic authentication, as git and pip need it")
+	flags.StringArrayVar(&o.headers, "header", nil, "with --host, the `HEADER` to add, with {} in the place of the value, such as 'Authorization: Bearer {}'")
+	flags.StringArrayVar(&o.users, "basic-user", nil, "with --host, send the value as the password of `USER` with Basic authentication, as git and pip need it")
 	for _, name := range []string{"value", "body", "from-literal"} { // gh and kubectl have such flags
 		flags.String(name, "", "")
 		flags.Lookup(name).Hidden = true
@@ -83,6 +87,12 @@ func (o *setOptions) check(given func(flag string) bool) (err error) {
 	if r.Hosts, err = cli.ReadHosts(o.hosts...); err != nil {
 		return cli.Usagef("--host: %w", err)
 	}
+	if r.Header, err = onlyValue("header", o.headers); err != nil {
+		return err
+	}
+	if r.BasicUser, err = onlyValue("basic-user", o.users); err != nil {
+		return err
+	}
 	switch {
 	case given("value") || given("body") || given("from-literal"):
 		return cli.Usagef(notInArguments)
@@ -109,6 +119,15 @@ func (o *setOptions) check(given func(flag string) bool) (err error) {
 		return cli.Usagef("--basic-user: %w", err)
 	}
 	return nil
+}
+
+// onlyValue returns the value of a flag that says how a secret is sent, or "" if the flag is not given.
+func onlyValue(flag string, values []string) (string, error) {
+	if len(slices.Compact(values)) > 1 {
+		return "", cli.Usagef("--%s is given more than once, but a secret is sent in one header: store a secret "+
+			"for each header that is secret, and let the program send the others", flag)
+	}
+	return cmp.Or(values...), nil
 }
 
 // value gets the value from the file, the prompt or stdin.

@@ -167,7 +167,7 @@ func (s *headerSet) add(hosts []string, name, value string, failure error) {
 	for _, host := range hosts {
 		h, err := s.byHost[host], failure
 		if _, twice := h.Values[name]; err == nil && twice { // also if they are equal, or a caller could test guesses of a value
-			err = fmt.Errorf("two secrets of the task set the header %s", name)
+			err = fmt.Errorf("two secrets of the task set the header %s; leave out one of them", name)
 		}
 		if s.size += len(name) + len(value); err == nil && s.size > task.MaxHeaderBytes {
 			err = fmt.Errorf("the added headers of the task have more than %s together", api.Size(task.MaxHeaderBytes))

@@ -96,6 +96,10 @@ func ParseHeader(text string) (string, error) {
 
 // CheckUser checks the user whose password a stored secret is. Its error completes a sentence about the user.
 func CheckUser(user string) error {
+	if strings.Contains(user, api.SecretInHeader) {
+		return errors.New(`must not contain {}, because the secret is the password; to send a token as the user, ` +
+			`store the base64 of "TOKEN:" with the header "Authorization: Basic {}"`)
+	}
 	if strings.Contains(user, ":") || len(user) > maxUser || !httpguts.ValidHeaderFieldValue(user) {
 		return errors.New("must be a user name without a colon; the password is the secret's value")
 	}

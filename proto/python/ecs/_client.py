@@ -182,6 +182,8 @@ class Client:
             if because and not record.get("paused") and not because.endswith("about to be placed"):
                 # Unlike warnings.warn, this can't become an exception in a program that means to wait.
                 logging.getLogger("ecs").warning("the sandbox %s waits: %s", task.id, because)
+            if record.get("warning"):
+                logging.getLogger("ecs").warning("the sandbox %s: %s", task.id, record["warning"])
             task._supply(record)
             if task._await_start()["state"] == "finished":
                 task.wait().check()

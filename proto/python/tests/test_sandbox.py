@@ -54,6 +54,13 @@ class Sandboxes(Case):
         said = "WARNING:ecs:the sandbox t1 waits for its image: {}.0 MiB of 20.0 MiB"
         self.assertEqual(logs.output, [said.format(2), said.format(12)])
 
+    def test_the_warning_about_a_new_sandbox_is_logged(self):
+        created = {"id": "t1", "state": "running", "warning": "no header"}
+        events = f"id: 1\nevent: state\ndata: {json.dumps(created)}\n\n"
+        with self.assertLogs("ecs") as logs:
+            self.client(self.node(answer(created), answer(events.encode()))).sandbox("image")
+        self.assertEqual(logs.output, ["WARNING:ecs:the sandbox t1: no header"])
+
     def test_a_warning_during_a_command_is_logged_and_is_no_output(self):
         events = lines(out(0, "a"), {"warning": "saving has failed"}, {"exit": {"stdout": {"bytes": 1}}})
         chunks = []
