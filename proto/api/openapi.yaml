@@ -4740,7 +4740,7 @@ components:
         reserved: {$ref: '#/components/schemas/Capacity', description: The CPU and memory that the running tasks have reserved.}
         stuck: {$ref: '#/components/schemas/Task', description: 'The oldest task that has waited for a node for more than 30 seconds. An item of a batch does not count while other items of that batch are running.'}
         running_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: The 6 oldest running tasks.}
-        failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 tasks that have failed within the last hour, or within `hours`, with the beginning of their output.'}
+        failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 tasks that have failed within the last hour, with the beginning of their output. With `hours`, the list covers that time, and has only one item of each batch.'}
         batches: {type: array, items: {$ref: '#/components/schemas/Batch'}, description: 'Up to 6 batches. Unfinished batches come first, followed by the newest finished batches.'}
         cluster:
           type: object

@@ -27,7 +27,8 @@ type Overview struct {
 	// Stuck is the oldest task that has waited for a node for more than 30 seconds. Items do not count
 	// while others of their batch run.
 	Stuck *Task `json:"stuck,omitempty"`
-	// RunningTasks are the 6 oldest running tasks, and FailedTasks the last 6 failures of Total, or else of Hour.
+	// RunningTasks are the 6 oldest running tasks, and FailedTasks the last 6 failures of the hour.
+	// With Periods, they are the failures of that time, and include only one item of each batch.
 	RunningTasks []Task `json:"running_tasks"`
 	FailedTasks  []Task `json:"failed_tasks"`
 	// Batches are up to 6 batches: the unfinished ones first, and otherwise the newest.

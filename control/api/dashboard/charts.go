@@ -164,7 +164,7 @@ func (c chart) draw(o *api.Overview, u unit, all ...series) chart {
 		var path strings.Builder
 		for x, m := range o.Periods {
 			if v := s.value(m); v > 0 {
-				fmt.Fprintf(&path, "M%d 100v-%.1fh7.5V100z", 10*x+1, max(2, 100*v/top)) // even a single failure is visible
+				fmt.Fprintf(&path, "M%d 100v-%.1fh7.5V100z", 10*x+1, max(5, 100*v/top)) // even a single failure is visible
 			}
 		}
 		c.Series[i].Path = path.String()

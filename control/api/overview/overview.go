@@ -80,15 +80,17 @@ func (h *Resource) addTasks(v *api.Overview, sn *state.Snapshot, owner string, h
 	}
 	report := h.History.Report(owner, 1, slices.Values(running))
 	v.Minutes, v.Hour, v.Running = report.Periods, report.Total, len(running)
+	failures := report.Failures
 	if hours > 0 {
 		report = h.History.Report(owner, hours, slices.Values(running))
 		v.Periods, v.Total = report.Periods, report.Total
+		failures = report.VariedFailures
 	}
 	v.RunningTasks, v.FailedTasks = []api.Task{}, []api.Task{}
 	for _, t := range oldest {
 		v.RunningTasks = append(v.RunningTasks, codec.RenderTask(t, sn))
 	}
-	for _, id := range report.Failures {
+	for _, id := range failures {
 		if t := sn.Task(id); t != nil && t.Failed() { // the history may be newer than the snapshot
 			v.FailedTasks = append(v.FailedTasks, codec.RenderWithOutput(t, sn))
 		}

@@ -60,12 +60,13 @@ type History struct {
 // ledger is the history of one owner.
 type ledger struct {
 	periods  map[period]*sums
-	failures []failure // the newest first
+	failures []failure // the newest first; see addFailure
 }
 
 type failure struct {
-	id task.ID
-	at time.Time
+	id    task.ID
+	at    time.Time
+	batch task.ID // empty if the task is no item
 }
 
 // New returns an empty history that uses the given function as its clock.
@@ -116,11 +117,39 @@ func (h *History) count(t *task.Task) {
 			l.at(last).countEnd(t)
 			s.spread(t, t.FinishedAt, l.at)
 			if s == quarters && t.Failed() {
-				earlier := l.failures[:min(len(l.failures), keptFailures-1)]
-				l.failures = slices.Insert(earlier, 0, failure{t.ID, t.FinishedAt})
+				l.addFailure(failure{t.ID, t.FinishedAt, t.Batch})
 			}
 		}
 	}
+}
+
+// addFailure keeps the last keptFailures failures, and as many with only one item of each batch.
+func (l *ledger) addFailure(f failure) {
+	l.failures = slices.Insert(l.failures, 0, f)
+	if len(l.failures) > keptFailures {
+		older := slices.DeleteFunc(oneOfEachBatch(l.failures), func(f failure) bool {
+			return slices.Contains(l.failures[:keptFailures], f)
+		})
+		l.failures = append(l.failures[:keptFailures], older...)
+	}
+}
+
+// oneOfEachBatch returns the first keptFailures failures, without any further items of their batches.
+func oneOfEachBatch(all []failure) (found []failure) {
+	for _, f := range all {
+		repeats := f.batch != "" && slices.ContainsFunc(found, func(newer failure) bool { return newer.batch == f.batch })
+		if !repeats && len(found) < keptFailures {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+func idsOf(failures []failure) (ids []task.ID) {
+	for _, f := range failures[:min(len(failures), keptFailures)] {
+		ids = append(ids, f.id)
+	}
+	return ids
 }
 
 func (h *History) ledgerOf(owner string) *ledger {
@@ -142,6 +171,8 @@ type Report struct {
 	Periods  []api.Period // the oldest first
 	Total    api.Period
 	Failures []task.ID // the newest first; their tasks may have been deleted
+	// VariedFailures has only one item of each batch, so that a large batch does not hide all other failures.
+	VariedFailures []task.ID
 }
 
 // Report returns an owner's last hour by minute, or up to MaxHours by quarter hour. The history knows only finished
@@ -157,7 +188,8 @@ func (h *History) Report(owner string, hours int, running iter.Seq[*task.Task]) 
 	for t := range running {
 		s.spread(t, now, func(p period) *sums { return &all[(p.start-first.Unix())/s.length] })
 	}
-	r := Report{Failures: h.addFinished(owner, s, now, all)}
+	failures := h.addFinished(owner, s, now, all)
+	r := Report{Failures: idsOf(failures), VariedFailures: idsOf(oneOfEachBatch(failures))}
 	var total sums
 	for i := range all {
 		start := first.Add(time.Duration(i) * length)
@@ -169,7 +201,7 @@ func (h *History) Report(owner string, hours int, running iter.Seq[*task.Task]) 
 }
 
 // addFinished adds an owner's sums to all periods of a scale up to now, and returns the owner's last failures in them.
-func (h *History) addFinished(owner string, s scale, now time.Time, all []sums) (failures []task.ID) {
+func (h *History) addFinished(owner string, s scale, now time.Time, all []sums) []failure {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forgetOld(now)
@@ -182,10 +214,5 @@ func (h *History) addFinished(owner string, s scale, now time.Time, all []sums) 
 			all[i].add(found)
 		}
 	}
-	for _, f := range l.failures {
-		if !f.at.Before(first) {
-			failures = append(failures, f.id)
-		}
-	}
-	return failures
+	return slices.DeleteFunc(slices.Clone(l.failures), func(f failure) bool { return f.at.Before(first) })
 }

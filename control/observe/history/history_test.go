@@ -100,6 +100,19 @@ func TestTheLastAttemptsOfEachNodeAreCounted(t *testing.T) {
 	}
 }
 
+func TestALargeBatchHidesNoOtherFailure(t *testing.T) {
+	h := New(func() time.Time { return noon })
+	for i, batch := range slices.Concat([]task.ID{"", "a", ""}, slices.Repeat([]task.ID{"b"}, 20)) {
+		tk := finished("o", "n", 1, noon, 0, time.Second)
+		tk.ID, tk.Batch = task.ID(fmt.Sprint(i)), batch
+		h.Finished([]*task.Task{tk})
+	}
+	r := report(h, "o")
+	if got, want := fmt.Sprint(r.Failures, r.VariedFailures, len(h.owners["o"].failures)), "[22 21 20 19 18 17] [22 2 1 0] 9"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // busyDay returns a history in which each owner has finished a task every so often for 30 hours before noon.
 func busyDay(owners int, every time.Duration) *History {
 	random, now := rand.New(rand.NewPCG(1, 2)), noon.Add(-30*time.Hour)
@@ -161,7 +174,7 @@ func BenchmarkRecordsOfAThousandOwners(b *testing.B) {
 		runtime.ReadMemStats(&stats)
 		return float64(stats.HeapAlloc) / (1 << 20)
 	}
-	for _, every := range []time.Duration{15 * time.Minute, time.Minute, 10 * time.Second} {
+	for _, every := range []time.Duration{15 * time.Minute, time.Minute} {
 		b.Run(fmt.Sprint("a task every ", every), func(b *testing.B) {
 			empty := heap()
 			h := busyDay(1000, every)

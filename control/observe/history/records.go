@@ -23,7 +23,7 @@ func (h *History) Records() (records []*ecsv1.OwnerHistory) {
 				UsedCpu: s.used.milliCPU, UsedMemory: s.used.memory})
 		}
 		for _, f := range l.failures {
-			m.Failures = append(m.Failures, &ecsv1.HistoryFailure{Task: string(f.id), At: f.at.UnixNano()})
+			m.Failures = append(m.Failures, &ecsv1.HistoryFailure{Task: string(f.id), At: f.at.UnixNano(), Batch: string(f.batch)})
 		}
 		records = append(records, m)
 	}
@@ -59,7 +59,7 @@ func (l *ledger) read(m *ecsv1.OwnerHistory) {
 			reserved: load{p.GetReservedCpu(), p.GetReservedMemory()}, used: load{p.GetUsedCpu(), p.GetUsedMemory()}}
 	}
 	for _, f := range m.GetFailures() {
-		l.failures = append(l.failures, failure{task.ID(f.GetTask()), time.Unix(0, f.GetAt())})
+		l.failures = append(l.failures, failure{task.ID(f.GetTask()), time.Unix(0, f.GetAt()), task.ID(f.GetBatch())})
 	}
 }
 

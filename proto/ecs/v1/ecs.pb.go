@@ -10353,6 +10353,7 @@ type HistoryFailure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	At            int64                  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	Batch         string                 `protobuf:"bytes,3,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10399,6 +10400,13 @@ func (x *HistoryFailure) GetAt() int64 {
 		return x.At
 	}
 	return 0
+}
+
+func (x *HistoryFailure) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
 }
 
 type SnapshotHeader struct {
@@ -19833,10 +19841,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\bused_cpu\x18\n" +
 	" \x01(\x01R\ausedCpu\x12\x1f\n" +
 	"\vused_memory\x18\v \x01(\x01R\n" +
-	"usedMemory\"4\n" +
+	"usedMemory\"J\n" +
 	"\x0eHistoryFailure\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x03R\x02at\"\x91\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x14\n" +
+	"\x05batch\x18\x03 \x01(\tR\x05batch\"\x91\n" +
 	"\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
