@@ -75,6 +75,10 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"GET /v2/batches/{id}/results": onBatch(get, "/results"),
 		"POST /v2/batches/{id}/cancel": onBatch(post, "/cancel"),
 		"POST /v2/batches/{id}/retry":  onBatch(post, "/retry"),
+		"POST /v2/batches/{id}/update": func() int {
+			b := w.Batch(w.Do(post, "/v2/batches", apitest.BatchOf(2)))
+			return w.Do(post, "/v2/batches/"+b.ID+"/update", `{"paused":true}`).Status
+		},
 		"PUT /v2/batches/{id}/item-files": func() int {
 			w.Apply(state.Found{Cluster: "c"})
 			return w.SendItemFiles(w.Batch(w.Do(post, "/v2/batches", apitest.BatchWithItemFiles(1))), 0, "tar").Status
@@ -295,6 +299,7 @@ func TestExamplesAreAccepted(t *testing.T) {
 	names := strings.NewReplacer("{port}", "8000", "{id}", string(id), "{name}", "c", "{pid}", "7")
 	w.Do(http.MethodPut, "/v2/schedules/c", `{"cron":"@daily","task":{"image":"busybox:1"}}`)
 	w.RunsV1()
+	batch := w.Batch(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1))).ID
 	var doc struct {
 		Paths map[string]map[string]yaml.Node
 	}
@@ -320,7 +325,8 @@ func TestExamplesAreAccepted(t *testing.T) {
 				t.Fatal(err)
 			}
 			tried++
-			if a := w.Do(http.MethodPost, names.Replace(path), string(body)); a.Status >= 300 {
+			target := names.Replace(strings.Replace(path, "/batches/{id}", "/batches/"+batch, 1))
+			if a := w.Do(http.MethodPost, target, string(body)); a.Status >= 300 {
 				t.Errorf("example %s of %s: got %d %s", name, path, a.Status, a.Body)
 			}
 		}

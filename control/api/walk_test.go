@@ -37,6 +37,7 @@ func callersOfAllProtocols() map[string]string {
 	add(runners, "/ui/", "GET logs", "GET run", "POST run", "GET images", "GET secrets",
 		"POST tasks/:id/stop", "POST tasks/:id/pause", "POST tasks/:id/resume", "POST tasks/:id/link",
 		"POST tasks/:id/rerun", "POST batches/:id/cancel", "POST batches/:id/retry",
+		"POST batches/:id/pause", "POST batches/:id/resume", "POST batches/:id/pace",
 		"POST schedules/:id/pause", "POST schedules/:id/resume", "POST schedules/:id/start", "POST schedules/:id/remove")
 	add(operators, "/ui/", "GET cluster", "GET nodes", "GET nodes/:id", "POST nodes/:id/drain", "POST nodes/:id/undrain")
 	add(adminsOnly, "/ui/", "GET keys")

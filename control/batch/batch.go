@@ -114,3 +114,8 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 func (s *Service) Cancel(ctx context.Context, id task.ID, reason string) error {
 	return s.log.Change(ctx, state.StopBatch{Batch: id, Outcome: task.Cancelled, Reason: reason}, "cancel batch "+string(id))
 }
+
+// Update changes the pace of a batch, or pauses or resumes it.
+func (s *Service) Update(ctx context.Context, cmd state.UpdateBatch) error {
+	return s.log.Change(ctx, cmd, "update batch "+string(cmd.Batch))
+}

@@ -27,9 +27,17 @@ type pace struct {
 
 func newPace(b *state.Batch) pace {
 	return pace{
-		line: &line{interval: time.Duration(float64(time.Second) / b.Rate), front: make(chan struct{}, 1)},
+		line: &line{front: make(chan struct{}, 1)},
 		fed:  rate.NewLimiter(rate.Limit(b.Rate), itemsWithin(b, feedAtOnce)),
 	}
+}
+
+// intervalOf returns the least time between two turns of a batch, or 0 if it has no rate.
+func intervalOf(b *state.Batch) time.Duration {
+	if b.Rate == 0 {
+		return 0
+	}
+	return time.Duration(float64(time.Second) / b.Rate)
 }
 
 // itemsWithin returns how many items of a batch may start within a time. It is at least 1.
@@ -37,9 +45,14 @@ func itemsWithin(b *state.Batch, d time.Duration) int { return int(math.Ceil(b.R
 
 // allows returns how many items may become tasks now. If there are none, it also returns when to ask again.
 func (p pace) allows(b *state.Batch, now time.Time) (n int, pause time.Duration) {
-	tokens, early := p.fed.TokensAt(now), p.delay(now)-feedAhead
+	if p.fed.Limit() != rate.Limit(b.Rate) { // the batch was updated
+		p.fed.SetLimitAt(now, rate.Limit(b.Rate))
+		p.fed.SetBurstAt(now, itemsWithin(b, feedAtOnce))
+	}
+	interval := intervalOf(b)
+	tokens, early := p.fed.TokensAt(now), p.delay(now, interval)-feedAhead
 	if tokens < 1 || early > 0 {
-		return 0, max(shortestPause, early, time.Duration(math.Ceil((1-tokens)*float64(p.interval))))
+		return 0, max(shortestPause, early, time.Duration(math.Ceil((1-tokens)*float64(interval))))
 	}
 	return min(int(tokens), itemsWithin(b, feedAhead)-b.Queued), lookEvery
 }

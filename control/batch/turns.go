@@ -20,25 +20,30 @@ var errNoTurn = errors.New("this node does not lead, or the item must not start"
 
 // AwaitTurn returns nil when the rate of an item's batch lets its program start. Agents ask the leader for this once
 // they have the image and the files, so no delay before that can make programs start together. If the batch
-// halts in the meantime, the item is cancelled.
+// halts in the meantime, the item is cancelled. If it is paused, the item waits until it is resumed.
 func (s *Service) AwaitTurn(ctx context.Context, item *task.Task) error {
 	turns, b := s.turns.Load(), s.log.Snapshot().Batch(item.Batch)
-	if turns == nil || b == nil || b.Rate == 0 {
+	if turns == nil || b == nil {
 		return errNoTurn
 	}
-	err := turns.of(b).await(ctx, func(due time.Time) error {
-		for {
+	arrived := time.Now()
+	err := turns.of(b).await(ctx, func(last time.Time) (due time.Time, err error) {
+		for err == nil {
 			var changed <-chan struct{}
 			if b, changed = s.log.Snapshot().WatchBatch(item.Batch); b == nil || b.StopAs == task.Cancelled {
-				return errNoTurn
+				return due, errNoTurn
 			}
-			if !time.Now().Before(due) {
-				return nil
-			}
-			if err := wait.Either(ctx, time.Until(due), changed, nil); err != nil {
-				return err
+			due = later(arrived, last.Add(intervalOf(b)))
+			switch {
+			case b.Paused:
+				err = wait.Signal(ctx, changed)
+			case time.Now().Before(due):
+				err = wait.Either(ctx, time.Until(due), changed, nil)
+			default:
+				return due, nil
 			}
 		}
+		return due, err
 	})
 	if b != nil && b.Halted {
 		stop := state.Stop{Task: item.ID, Outcome: task.Cancelled, Reason: b.StopReason}
@@ -61,7 +66,7 @@ func newTurns(log Log) *turns {
 	return &turns{log: log, began: time.Now(), earlier: log.Snapshot().Index(), paces: make(map[task.ID]pace)}
 }
 
-// of returns the pace of a batch that has a rate.
+// of returns the pace of a batch that has a rate, or had one when an attempt was assigned.
 func (t *turns) of(b *state.Batch) pace {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -72,7 +77,7 @@ func (t *turns) of(b *state.Batch) pace {
 	maps.DeleteFunc(t.paces, func(id task.ID, _ pace) bool { return sn.Batch(id) == nil })
 	p := newPace(b)
 	if b.Started > 0 && state.AcceptedAt(b.Template) <= t.earlier {
-		p.mu.next = t.began.Add(p.interval) // the former leader may have given a turn at its last moment
+		p.mu.last = t.began // the former leader may have given a turn at its last moment
 	}
 	t.paces[b.ID()] = p
 	return p
@@ -80,19 +85,17 @@ func (t *turns) of(b *state.Batch) pace {
 
 // line lets callers pass one at a time, with an interval between them. Unused turns are not saved up.
 type line struct {
-	interval time.Duration
-	front    chan struct{} // one slot, for the caller whose turn is next
-	mu       struct {
+	front chan struct{} // one slot, for the caller whose turn is next
+	mu    struct {
 		sync.Mutex
-		next    time.Time // of the next turn
+		last    time.Time // of the last turn
 		waiting int
 	}
 }
 
-// await waits until the caller is the first in line, and then calls sleepUntil with the time of its turn. If that
-// fails, the next caller gets the turn.
-func (l *line) await(ctx context.Context, sleepUntil func(time.Time) error) error {
-	arrived := time.Now()
+// await waits until the caller is the first in line, and then calls sleep with the time of the last turn. sleep returns
+// at the caller's turn, with the time at which that was due. If it fails, the next caller gets the turn.
+func (l *line) await(ctx context.Context, sleep func(last time.Time) (due time.Time, err error)) error {
 	l.count(1)
 	defer l.count(-1)
 	if err := wait.Send(ctx, l.front, struct{}{}); err != nil {
@@ -100,14 +103,15 @@ func (l *line) await(ctx context.Context, sleepUntil func(time.Time) error) erro
 	}
 	defer func() { <-l.front }()
 	l.mu.Lock()
-	due := later(l.mu.next, arrived)
+	last := l.mu.last
 	l.mu.Unlock()
-	if err := sleepUntil(due); err != nil {
+	due, err := sleep(last)
+	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.next = later(due, time.Now().Add(-timerSlack)).Add(l.interval)
+	l.mu.last = later(due, time.Now().Add(-timerSlack))
 	return nil
 }
 
@@ -118,10 +122,10 @@ func (l *line) count(callers int) {
 }
 
 // delay returns how long a further caller would wait.
-func (l *line) delay(now time.Time) time.Duration {
+func (l *line) delay(now time.Time, interval time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(0, l.mu.next.Sub(now)) + time.Duration(l.mu.waiting)*l.interval
+	return max(0, l.mu.last.Add(interval).Sub(now)) + time.Duration(l.mu.waiting)*interval
 }
 
 func later(a, b time.Time) time.Time {

@@ -12,7 +12,7 @@ import (
 // limit which the batch itself has asked for.
 func WhyNotFed(sn *state.Snapshot, b *state.Batch) (because string, chosen bool) {
 	switch {
-	case !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Started == b.Items:
+	case !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Started == b.Items || b.Paused:
 	case b.NextItemLacksFiles():
 		return "the files of its next item have not arrived yet", false
 	case b.Startable() <= 0:

@@ -196,6 +196,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil || b.SharedFilesOf != "",
 		Spec: renderSpec(&t.Spec)}
 	v.Rate, v.Halt, v.Halted = b.Rate, renderHalt(b.Halt), b.Halted
+	v.Paused = b.AwaitsResume()
 	v.Name, v.Columns, v.Scheduled = b.Name, b.Columns, b.InputOf != ""
 	switch {
 	case b.Finished():
@@ -208,6 +209,9 @@ func RenderBatch(b *state.Batch) api.Batch {
 		v.State, v.WaitingBecause = api.BatchUploading, "its files have not arrived yet"
 	case b.NextItemLacksFiles() && b.Started == 0:
 		v.State, v.WaitingBecause = api.BatchUploading, "the files of its items have not arrived yet"
+	}
+	if v.Paused { // clients that do not know Paused print this
+		v.WaitingBecause = "the batch is paused until `ecsctl batch resume " + v.ID + "`"
 	}
 	v.ItemFiles, v.ItemFilesStored = b.ItemFilesOf != "", b.ItemFilesStored()
 	return v

@@ -129,7 +129,7 @@ func (p *Planner) stopKeeping(over func(keptNode) bool) bool {
 func (p *Planner) reviewKept() {
 	p.stopKeeping(func(k keptNode) bool {
 		t, s := p.sn.Task(k.task.ID), p.c.hosts[k.node]
-		return t == nil || t.State != task.Pending || t.BackingOff || t.Paused != nil || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, t) != "" ||
+		return t == nil || !t.InQueue() || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, t) != "" ||
 			!p.router().filter(t).allows(s) || p.reached(p.sn.CeilingsOf(t.Owner), p.sn.WaitingOf(t.Owner), t) != ""
 	})
 	for _, k := range p.kept {

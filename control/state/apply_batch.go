@@ -60,9 +60,10 @@ type ForgetBatches struct {
 
 // batchChange collects the changes of batches in one log entry.
 type batchChange struct {
-	byID    tree.Txn[*Batch]
-	copies  map[task.ID]*Batch // the batches that no snapshot shares yet
-	halting []*Batch           // see haltBatches
+	byID       tree.Txn[*Batch]
+	copies     map[task.ID]*Batch // the batches that no snapshot shares yet
+	halting    []*Batch           // see haltBatches
+	unbalanced []*Batch           // see balanceBatches
 }
 
 func (x *batchChange) get(id task.ID) *Batch {
@@ -295,6 +296,7 @@ func (c *change) endItem(t *task.Task) {
 	b := c.batches.change(t.Batch)
 	index, _ := b.IndexOf(t.ID)
 	c.addEnd(b, newEnd(index, t.Result))
+	c.batches.noteImbalance(b)
 	if b.mustHalt() {
 		c.batches.halting = append(c.batches.halting, b)
 	}
@@ -318,8 +320,12 @@ func (c *change) finishBatch(b *Batch) {
 func (c *change) countItem(t *task.Task, sign int) {
 	switch {
 	case t.Batch == "" || t.BackingOff || t.State == task.Finished:
+	case t.Held():
+		c.batches.change(t.Batch).Held += sign
 	case t.State == task.Pending:
-		c.batches.change(t.Batch).Queued += sign
+		b := c.batches.change(t.Batch)
+		b.Queued += sign
+		c.batches.noteImbalance(b)
 	default:
 		c.batches.change(t.Batch).Running += sign
 	}

@@ -71,7 +71,7 @@ func (c *change) mayGrow(t *task.Task, bytes int64) bool {
 	case bytes <= 0:
 	case t.Saved != nil && !c.images.hasRoom(t.Owner, bytes):
 		return false
-	case t.BackingOff:
+	case t.Deferred():
 		return o.fits(o.limits.MaxPendingBytes, o.BackingOffBytes, o.own.BackingOffBytes, bytes)
 	case t.State == task.Pending && t.Paused == nil:
 		return o.fits(o.limits.MaxPendingBytes, o.PendingBytes, o.own.Bytes, bytes)

@@ -43,6 +43,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.Saved, t.Paused, t.ResumeFor, t.Moves, t.PauseError, t.Recovery = nil, nil, 0, 0, "", ""
 	t.SaveError, t.Rollback, t.LinksRevokedAt = "", nil, time.Time{}
 	t.ResumeTickets, t.PauseWanted = nil, false
+	t.Hold = task.Hold{}
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}
@@ -139,7 +140,7 @@ func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	if lacks := n.Lacks(t.Features() &^ task.FeatureEgress); lacks != 0 && c.logVersion >= lacks.Oldest().Since {
 		return false
 	}
-	return t.State == task.Pending && !t.BackingOff && t.Paused == nil && t.StopAs == "" && d.Attempt == t.LastAttempt()+1 &&
+	return t.InQueue() && t.StopAs == "" && d.Attempt == t.LastAttempt()+1 &&
 		n.AcceptsTasks() && n.Epoch == d.Epoch && fits && c.ceilingReached(t) == ""
 }
 
@@ -287,7 +288,7 @@ func (cmd Expire) apply(c *change) Outcome {
 	var out Outcome
 	for _, id := range cmd.Tasks {
 		t := c.task(id)
-		if t == nil || t.State != task.Pending || t.BackingOff || t.Paused != nil {
+		if t == nil || !t.InQueue() {
 			continue
 		}
 		uncertain := uncertainSince(c.recoveredAt, t)

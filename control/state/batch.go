@@ -63,6 +63,8 @@ type Batch struct {
 
 	// Started is how many items have become tasks. They are the first ones.
 	Started int
+	// Paused means that no item becomes a task, and that those which wait for a node are held.
+	Paused bool
 	// StopAs, if set, is the outcome that the other items have ended with.
 	StopAs     task.Outcome
 	StopReason string
@@ -77,9 +79,9 @@ type Batch struct {
 	Moved []MovedResults
 
 	// These follow from the tasks and from Ends.
-	Queued, Running      int
-	Succeeded, Cancelled int
-	Records              ItemRecords
+	Queued, Held, Running int
+	Succeeded, Cancelled  int
+	Records               ItemRecords
 }
 
 // Piece is an encrypted part of a batch. Package batch knows its format.
@@ -107,7 +109,7 @@ func (b *Batch) Finished() bool { return len(b.Ends) == b.Items }
 
 // Startable returns how many more items may become tasks now.
 func (b *Batch) Startable() int {
-	if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Timing != nil {
+	if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Timing != nil || b.Paused {
 		return 0
 	}
 	return min(b.suppliedItems()-b.Started, b.Parallel-(b.Started-len(b.Ends)))

@@ -125,8 +125,8 @@ func (b *Batch) MovedAt(end int) *MovedResults {
 // EndOf returns the index in Ends of the item with an index. ok is false if it has not ended.
 func (b *Batch) EndOf(index int) (end int, ok bool) {
 	// Items end roughly in order, so the search goes outwards from the index. An item starts only when all earlier
-	// ones have ended, except for Parallel of them.
-	least := max(0, index-b.Parallel)
+	// ones have ended, except for Parallel of them. That limit may have been higher at the time.
+	least := max(0, index-maxParallel)
 	for before, after := min(index, len(b.Ends))-1, index; before >= least || after < len(b.Ends); before, after = before-1, after+1 {
 		if after < len(b.Ends) && b.Ends[after].Index() == index {
 			return after, true

@@ -45,6 +45,8 @@ func (m *model) batchCommand() state.Command {
 		c := state.MoveResults{Batch: b.ID(), Bundle: task.Bundle{Name: "results", Bytes: 1, First: b.MovedEnd() * min(1, m.rng.IntN(6)), Count: 1 + m.rng.IntN(3)}}
 		c.Records = c.Bundle.Count - m.rng.IntN(4)/3
 		return c
+	case kind > 29:
+		return state.UpdateBatch{Batch: b.ID(), Parallel: m.rng.IntN(6), Paused: new(m.rng.IntN(3) == 0)}
 	case kind < 8:
 		return state.StoreBatch{ID: b.ID(), First: m.rng.IntN(3), Pieces: []state.Piece{{First: b.Items}}}
 	}
@@ -58,7 +60,7 @@ func (m *model) batchCommand() state.Command {
 // Mixes commands for batches with those for tasks and nodes. A second store is restored from a
 // snapshot now and then, and must stay the same.
 func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
-	finished, moved := make(map[uint64]bool), false
+	finished, moved, held := make(map[uint64]bool), false, false
 	for seed := range uint64(3) {
 		m := newModel(t, seed)
 		for range 400 {
@@ -79,6 +81,7 @@ func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
 			}
 			for b := range sn.Batches() {
 				checkBatch(t, sn, b)
+				held = held || b.Held > 0
 				moved = moved || len(b.Moved) > 1
 				if b.Finished() && b.StopAs == "" {
 					finished[b.Template.Seq] = true
@@ -96,8 +99,8 @@ func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
 			}
 		}
 	}
-	if len(finished) < 3 || !moved {
-		t.Errorf("%d batches ran to their end; results have moved: %v", len(finished), moved)
+	if len(finished) < 3 || !moved || !held {
+		t.Errorf("%d batches ran to their end; results have moved: %v; items were held: %v", len(finished), moved, held)
 	}
 }
 
@@ -121,7 +124,7 @@ func checkBatch(t *testing.T, sn *state.Snapshot, b *state.Batch) {
 			t.Errorf("%s has the result %+v, but its end is %s with %d", item.ID, item.Result, e.Outcome(), code)
 		}
 	}
-	open := slices.Collect(sn.OpenItems(b))
+	open, held := slices.Collect(sn.OpenItems(b)), 0
 	for _, item := range open {
 		var index int
 		if _, err := fmt.Sscan(item.Spec.Command[1], &index); err != nil || b.ItemID(index) != item.ID {
@@ -130,16 +133,25 @@ func checkBatch(t *testing.T, sn *state.Snapshot, b *state.Batch) {
 		seen[index]++
 		if item.Live() != nil {
 			running++
+		} else if item.Held() {
+			held++
 		} else if !item.BackingOff {
 			queued++
 		}
+	}
+	allowed := b.Parallel
+	if b.Paused {
+		allowed = 0
+	}
+	if active := len(open) - held; b.Held != held || queued > 0 && active > allowed || held > 0 && active < allowed {
+		t.Errorf("got %+v with %d tasks, of which %d are queued and %d held", b, len(open), queued, held)
 	}
 	for index, n := range seen {
 		if waits := index >= b.Started && b.StopAs == ""; waits && n != 0 || !waits && n != 1 {
 			t.Errorf("item %d of %s has %d tasks and ends, and %d items have started", index, b.ID(), n, b.Started)
 		}
 	}
-	if len(open) > b.Parallel || b.Queued != queued || b.Running != running || b.Succeeded != succeeded || b.Finished() == b.FinishedAt.IsZero() || !b.Stored() && b.Started > 0 {
+	if b.Queued != queued || b.Running != running || b.Succeeded != succeeded || b.Finished() == b.FinishedAt.IsZero() || !b.Stored() && b.Started > 0 {
 		t.Errorf("got %+v, want %d queued, %d running and %d succeeded", b, queued, running, succeeded)
 	}
 }

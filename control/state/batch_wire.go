@@ -30,6 +30,9 @@ func batchToWire(c Command, m *ecsv1.Command) {
 		m.Kind = &ecsv1.Command_StartItems{StartItems: start}
 	case StopBatch:
 		m.Kind = &ecsv1.Command_StopBatch{StopBatch: &ecsv1.StopBatch{Batch: string(c.Batch), Outcome: string(c.Outcome), Reason: c.Reason}}
+	case UpdateBatch:
+		m.Kind = &ecsv1.Command_UpdateBatch{UpdateBatch: &ecsv1.UpdateBatch{Batch: string(c.Batch),
+			Parallel: uint32(c.Parallel), Rate: c.Rate, Paused: c.Paused}}
 	case MoveResults:
 		m.Kind = &ecsv1.Command_MoveResults{MoveResults: &ecsv1.MoveResults{Batch: string(c.Batch), Bundle: fromBundle(c.Bundle), Records: uint32(c.Records),
 			Staying: toStrings(c.Staying)}}
@@ -58,6 +61,9 @@ func batchFromWire(m *ecsv1.Command) Command {
 		return c
 	case *ecsv1.Command_StopBatch:
 		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason()}
+	case *ecsv1.Command_UpdateBatch:
+		u := k.UpdateBatch
+		return UpdateBatch{Batch: task.ID(u.GetBatch()), Parallel: int(u.GetParallel()), Rate: u.Rate, Paused: u.Paused}
 	case *ecsv1.Command_MoveResults:
 		return MoveResults{Batch: task.ID(k.MoveResults.GetBatch()), Bundle: toBundle(k.MoveResults.GetBundle()), Records: int(k.MoveResults.GetRecords()),
 			Staying: toIDs(k.MoveResults.GetStaying())}
@@ -74,6 +80,7 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 	}
 	return &ecsv1.Batch{Template: wire.FromTask(b.Template), Items: uint32(b.Items), Parallel: uint32(b.Parallel), Quota: int64(b.Quota),
 		Rate: b.Rate, HaltFailures: uint32(b.Halt.Failures), HaltPercent: b.Halt.Percent, HaltNow: b.Halt.Now,
+		Paused: b.Paused,
 		Halted: b.Halted, CancelledAfterHalt: b.CancelledAfterHalt, OriginalItems: uint32(b.OriginalItems),
 		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns, Timing: fromTiming(b.Timing), InputOf: string(b.InputOf),
 		SharedFilesOf: string(b.SharedFilesOf),
@@ -87,6 +94,7 @@ func toBatch(m *ecsv1.Batch) *Batch {
 	}
 	return &Batch{Template: wire.ToTask(m.GetTemplate()), Items: int(m.GetItems()), Parallel: int(m.GetParallel()), Quota: int(m.GetQuota()),
 		Rate: m.GetRate(), Halt: Halt{Failures: int(m.GetHaltFailures()), Percent: m.GetHaltPercent(), Now: m.GetHaltNow()},
+		Paused: m.GetPaused(),
 		Halted: m.GetHalted(), CancelledAfterHalt: m.GetCancelledAfterHalt(), OriginalItems: int(m.GetOriginalItems()),
 		ItemFilesOf: task.ID(m.GetItemFilesOf()), Name: m.GetName(), Superseded: m.GetSuperseded(), Columns: m.GetColumns(),
 		Timing: toTiming(m.GetTiming()), InputOf: task.ID(m.GetInputOf()), SharedFilesOf: task.ID(m.GetSharedFilesOf()),

@@ -282,7 +282,7 @@ func (c *change) addToIndexes(t *task.Task) {
 	switch {
 	case t.Paused != nil:
 		c.counts.Paused++
-	case t.BackingOff:
+	case t.Deferred():
 		c.counts.BackingOff++
 		c.counts.BackingOffBytes += Size(t)
 		c.countWaiting(t, 1)
@@ -319,7 +319,7 @@ func (c *change) removeFromIndexes(t *task.Task) {
 	switch {
 	case t.Paused != nil:
 		c.counts.Paused--
-	case t.BackingOff:
+	case t.Deferred():
 		c.counts.BackingOff--
 		c.counts.BackingOffBytes -= Size(t)
 		c.countWaiting(t, -1)

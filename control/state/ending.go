@@ -117,6 +117,7 @@ func finalResult(t *task.Task, r task.Result) task.Result {
 func (c *change) finish(t *task.Task, r task.Result) {
 	t.State = task.Finished
 	t.BackingOff, t.Recovery = false, ""
+	t.Hold = task.Hold{}
 	if r.Outcome != task.Cancelled {
 		r.Reason = c.withFailedSave(t, r.Reason)
 	}

@@ -114,9 +114,9 @@ func (sn *Snapshot) Departed() []Departures { return sn.departed }
 
 // depart counts a task that stopped waiting.
 func (c *change) depart(t *task.Task) {
-	if n := len(c.departed); n > 0 && c.departed[n-1].Owner == t.Owner && c.departed[n-1].Retries == t.BackingOff {
+	if n := len(c.departed); n > 0 && c.departed[n-1].Owner == t.Owner && c.departed[n-1].Retries == t.Deferred() {
 		c.departed[n-1].Tasks++
 		return
 	}
-	c.departed = append(c.departed, Departures{Owner: t.Owner, Retries: t.BackingOff, Tasks: 1})
+	c.departed = append(c.departed, Departures{Owner: t.Owner, Retries: t.Deferred(), Tasks: 1})
 }

@@ -166,6 +166,8 @@ func Deadline(t *task.Task) (time.Time, bool) {
 		return at, false // it was asked to stop already
 	case t.Paused != nil:
 		return t.Expires(), true
+	case t.Held():
+		return at, false
 	}
 	at = t.Deadline()
 	if t.BackingOff {
@@ -183,14 +185,18 @@ func Deadline(t *task.Task) (time.Time, bool) {
 }
 
 // QueuedSince returns when a pending task was last queued: when it was accepted, when its
-// last attempt was lost, when its backoff ended, or when it was resumed.
+// last attempt was lost, when its backoff ended, or when it was resumed or released.
 func QueuedSince(t *task.Task) time.Time {
+	since := t.SubmittedAt
 	if n := len(t.Attempts); n > 0 {
 		last := &t.Attempts[n-1]
-		if last.RetryAt.After(last.EndedAt) {
-			return last.RetryAt
+		since = last.EndedAt
+		if last.RetryAt.After(since) {
+			since = last.RetryAt
 		}
-		return last.EndedAt
 	}
-	return t.SubmittedAt
+	if t.Hold.ReleasedAt.After(since) {
+		return t.Hold.ReleasedAt
+	}
+	return since
 }

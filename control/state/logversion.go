@@ -97,6 +97,9 @@ const LogVersionRunningSaves = 9
 // the reasons of results and rollbacks name failed saves.
 const LogVersionCallers = 10
 
+// LogVersionBatchUpdates is the first log version with UpdateBatch and task.Hold.
+const LogVersionBatchUpdates = 10
+
 // LogVersionItemSecrets is the first log version in which an item can have secret variables of its own.
 const LogVersionItemSecrets = 9
 

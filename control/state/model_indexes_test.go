@@ -27,7 +27,7 @@ func (m *model) indexes() {
 			due++
 		}
 		switch {
-		case t.BackingOff:
+		case t.Deferred():
 			want.BackingOff++
 			want.BackingOffBytes += state.Size(t)
 		case t.State == task.Pending:

@@ -334,7 +334,7 @@ func (m *model) overQuota(before *state.Snapshot, c state.Submit) bool {
 	for t := range before.Newest(0) {
 		switch {
 		case t.Owner != c.Task.Owner || t.State == task.Finished:
-		case t.BackingOff:
+		case t.Deferred():
 			want.BackingOff++
 			want.BackingOffBytes += state.Size(t)
 			if !t.Attempts[len(t.Attempts)-1].Outcome.Infrastructure() {

@@ -341,6 +341,8 @@ func (c *change) validate(t *task.Task) error {
 		return fmt.Errorf("unknown state %d", t.State)
 	case t.BackingOff && (t.State != task.Pending || t.RetryAt().IsZero()):
 		return fmt.Errorf("it is in state %s and backs off, but has no time for its retry", t.State)
+	case t.Held() && (t.State != task.Pending || t.Batch == "" || t.BackingOff || t.Paused != nil):
+		return fmt.Errorf("it is in state %s and held, but is not an item that waits for a node", t.State)
 	case t.Paused != nil && (t.State != task.Pending || t.Saved == nil || len(t.Attempts) == 0):
 		return fmt.Errorf("it is in state %s and paused, or is paused without saved files", t.State)
 	case (t.State == task.Finished) != (t.Result != nil):

@@ -85,6 +85,7 @@ func writeReplay(t *testing.T, name string) string {
 	addStoredCeiling(m.w)
 	addSettings(m.w)
 	addBundles(m.w)
+	addHeldItems(m.w)
 	addImages(m.w, 1)
 	addPauses(m.w, 1)
 	addHostChanges(m.w)
@@ -117,6 +118,15 @@ func writeReplay(t *testing.T, name string) string {
 		t.Logf("wrote %s", path)
 	}
 	return name
+}
+
+// addHeldItems adds a paused batch with an item that was held and released before.
+func addHeldItems(w *world) {
+	b := aBatch(82, 3, owned("holder"))
+	w.all(b, state.StartItems{Batch: b.ID, Items: make([]state.StartedItem, 2)})
+	w.must(state.UpdateBatch{Batch: b.ID, Parallel: 1, Rate: new(0.5)})
+	w.must(state.UpdateBatch{Batch: b.ID, Parallel: 2})
+	w.must(state.UpdateBatch{Batch: b.ID, Paused: new(true)})
 }
 
 // addBundles adds a batch whose record stays behind its bundle, and one whose files and results are in bundles.

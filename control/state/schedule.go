@@ -139,6 +139,8 @@ func (s *Schedule) WhySkip(manual bool, unfinished *Batch) string {
 	switch {
 	case s.Paused && !manual:
 		return "the schedule was paused"
+	case unfinished != nil && !s.Input.Timing.Overlap && unfinished.AwaitsResume():
+		return fmt.Sprintf("the earlier batch %s was paused, and had not been resumed or cancelled", unfinished.ID())
 	case unfinished != nil && !s.Input.Timing.Overlap:
 		return fmt.Sprintf("the earlier batch %s had not finished", unfinished.ID())
 	}

@@ -83,6 +83,7 @@ func (s *Store) Apply(index uint64, entry []byte) ([]Outcome, error) {
 		c.now, c.logVersion = cmd.now, cmd.logVersion
 		outcomes[i] = cmd.Command.apply(c)
 		c.haltBatches()
+		c.balanceBatches()
 		outcomes[i].Index = index
 		c.ordinal++
 	}

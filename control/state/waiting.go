@@ -75,7 +75,7 @@ func (c *change) countWaiting(t *task.Task, sign int) {
 		c.depart(t)
 	}
 	w := c.changeWaiting(t.Owner)
-	if t.BackingOff {
+	if t.Deferred() {
 		w.BackingOff += sign
 		w.BackingOffBytes += int64(sign) * Size(t)
 		if n := len(t.Attempts); n > 0 && !t.Attempts[n-1].Outcome.Infrastructure() {

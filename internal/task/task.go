@@ -158,6 +158,7 @@ type Task struct {
 	// BackingOff: the program failed and will be run again, but not before the RetryAt of
 	// its last attempt. Until then the task is Pending without being in the queue.
 	BackingOff bool
+	Hold       Hold
 	// StopAs, if set, is the outcome that an unfinished task is to end with: Cancelled or
 	// DeadlineExceeded.
 	StopAs Outcome
@@ -223,7 +224,7 @@ func (t *Task) Attempt(number int) *Attempt {
 // Deadline returns when the task is stopped as DeadlineExceeded, by the leader's wall clock. It is zero
 // if the task has no deadline.
 func (t *Task) Deadline() time.Time {
-	if t.Paused != nil || t.ResumeFor > 0 {
+	if t.Paused != nil || t.ResumeFor > 0 || t.Held() {
 		return time.Time{}
 	}
 	return t.lastDeadline()
@@ -231,7 +232,7 @@ func (t *Task) Deadline() time.Time {
 
 func (t *Task) lastDeadline() time.Time {
 	if total := t.Spec.Timeouts.Total; total > 0 && t.MovedDeadline.IsZero() {
-		return t.SubmittedAt.Add(total)
+		return t.SubmittedAt.Add(total + t.Hold.Lasted)
 	}
 	return t.MovedDeadline
 }

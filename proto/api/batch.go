@@ -113,6 +113,13 @@ type BatchRetry struct {
 	FailedOnly bool `json:"failed_only,omitempty"`
 }
 
+// BatchUpdate is the body of POST /v2/batches/{id}/update. Whatever is zero or nil stays as it is.
+type BatchUpdate struct {
+	Parallel int      `json:"parallel,omitzero"`
+	Rate     *float64 `json:"rate,omitempty"` // a pointer to 0 removes the limit
+	Paused   *bool    `json:"paused,omitempty"`
+}
+
 // BatchItem is what one task of a batch has of its own.
 type BatchItem struct {
 	Args  []string `json:"args,omitempty"`  // appended to the task's Command
@@ -155,13 +162,15 @@ type Batch struct {
 	Halt      *BatchHalt  `json:"halt,omitempty"`
 	// Halted is true if the batch has given up as Halt says.
 	Halted bool `json:"halted,omitempty"`
+	// Paused is true while the batch starts no items because of Client.UpdateBatch. State does not show this.
+	Paused bool `json:"paused,omitempty"`
 	// ItemFiles is as in BatchRequest. The object store has the files of the first ItemFilesStored items.
 	ItemFiles       bool `json:"item_files,omitempty"`
 	ItemFilesStored int  `json:"item_files_stored,omitzero"`
 	// ResultsGone is how many results the cluster has deleted although the batch still exists.
 	ResultsGone int `json:"results_gone,omitzero"`
 	// Warning says what may not work as meant and what to do about it, for example that the cluster cannot keep all
-	// results of the batch. Only the answer to a submission or a retry has it.
+	// results of the batch. Only the answer to a submission, a retry or an update has it.
 	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`
@@ -175,7 +184,7 @@ type Batch struct {
 	// OutdatedBecause is set if the batch was found by its name, and the schedule of that name has not started a run
 	// that was due after the batch had finished. The batch's results are then older than the caller expects.
 	OutdatedBecause string `json:"outdated_because,omitempty"`
-	// WaitingBecause says why the next item waits, while none is running.
+	// WaitingBecause says why the next item waits, while none is running or the batch is paused.
 	WaitingBecause string `json:"waiting_because,omitempty"`
 	// LimitedBecause says why items wait while the batch makes progress. Only Client.Batch returns it, and Webhook.
 	LimitedBecause string        `json:"limited_because,omitempty"`
@@ -259,4 +268,5 @@ type BatchResults struct {
 	// Next is the position after which the next page begins. No page follows once it equals Counts.Items.
 	Next   int         `json:"next"`
 	Counts BatchCounts `json:"counts"`
+	Paused bool        `json:"paused,omitempty"` // as in Batch
 }

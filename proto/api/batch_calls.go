@@ -147,6 +147,16 @@ func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
 	return fetchOrNil[Batch](ctx, c, call{method: http.MethodPost, path: batchPath(id) + "/cancel"})
 }
 
+// UpdateBatch changes the pace of a batch, or pauses or resumes it. Running programs continue. If the batch has
+// finished, halted or been cancelled, the error is a *Problem with the code CodeStale.
+func (c *Client) UpdateBatch(ctx context.Context, id string, change BatchUpdate) (*Batch, error) {
+	body, err := json.Marshal(change)
+	if err != nil {
+		return nil, fmt.Errorf("encode the change of a batch: %w", err)
+	}
+	return fetchOrNil[Batch](ctx, c, call{method: http.MethodPost, path: batchPath(id) + "/update", body: body})
+}
+
 // RetryBatch submits the items of a finished batch that did not succeed, or whose result is gone, as a new batch.
 // key is as for SubmitBatch. If the batch has not finished, or has no such item, the error is a *Problem
 // with the code CodeNothingToRetry.

@@ -1526,6 +1526,34 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later', description: 'The object store does not accept the files now (`not_ready`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
+  /v2/batches/{id}/update:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    post:
+      tags: [batches]
+      operationId: updateBatch
+      summary: Change the pace of a batch, or pause or resume it
+      description: 'Running programs continue. Whoever may cancel a batch may pause and resume it, but only its owner may change `parallel` and `rate`. The schedule that has started the batch stays unchanged.'
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BatchUpdate'}
+            examples:
+              slower: {value: {parallel: 2, rate: 0.5}}
+      responses:
+        '200': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The body is not one JSON document (`bad_request`), or it changes nothing or has an impossible value (`invalid_task`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or to change the pace of this batch (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoBatch'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has finished, halted or been cancelled (`stale`), or the upgrade of the cluster is not finished (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/batches/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/batchID'}]
     post:
@@ -4279,6 +4307,15 @@ components:
         percent: {type: number, minimum: 0.0001, maximum: 100, description: The batch stops when this percentage of all its items has failed}
         now: {type: boolean, description: 'Also cancels the running items when the batch stops. Otherwise the running items may finish.'}
 
+    BatchUpdate:
+      type: object
+      additionalProperties: false
+      description: 'The settings that an update changes. An absent field keeps its value.'
+      properties:
+        parallel: {type: integer, minimum: 1, maximum: 10000, description: 'How many items may be queued or running at the same time'}
+        rate: {type: number, minimum: 0, maximum: 1000000, description: 'How many items may start per second, from 0.00001. 0 removes the limit.'}
+        paused: {type: boolean, description: 'Whether the batch starts no items and no further attempts'}
+
     BatchRetry:
       type: object
       additionalProperties: false
@@ -4329,17 +4366,18 @@ components:
         rate: {type: number, description: 'How many items may start per second. The field is absent if there is no limit.'}
         halt: {$ref: '#/components/schemas/BatchHalt'}
         halted: {type: boolean, description: 'The batch has stopped early, because the condition in `halt` was met. The batch finishes when its programs have ended.'}
+        paused: {type: boolean, description: 'The batch starts no items until it is resumed. `state` does not show this.'}
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'The number of items, counted from the first item, whose own files are in the object store'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. Only the response to a submission or a retry has this field.'}
+        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. Only the response to a submission, a retry or an update has this field.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
         retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
         name: {type: string, description: 'The name with which the batch was submitted. A retry has the name of the batch that it repeats.'}
         columns: {type: array, items: {type: string}, description: 'The `columns` with which the batch was submitted. Lists of batches omit this field.'}
         scheduled: {type: boolean, description: 'The schedule with the batch''s name has started the batch'}
         outdated_because: {type: string, description: 'Says that the results are older than you may expect, because the schedule has not started a run that was due after this batch had finished. The field is set only if you asked for the batch by its name.'}
-        waiting_because: {type: string, description: 'Why the next item is waiting. The field is set only while no item is running.'}
+        waiting_because: {type: string, description: 'Why the next item is waiting. The field is set only while no item is running, or while the batch is paused.'}
         limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns this field.'}
         webhook: {$ref: '#/components/schemas/BatchWebhook'}
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the batch'}
@@ -4387,6 +4425,7 @@ components:
         results: {type: array, items: {$ref: '#/components/schemas/BatchResult'}, description: 'One page of results, in the order in which their items ended'}
         next: {type: integer, description: 'The value of `after` for the next page'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
+        paused: {type: boolean, description: 'The batch, or a retry that the results wait for, is paused'}
 
     Network:
       type: object

@@ -1,5 +1,5 @@
 // Package batch is `ecsctl batch`: it runs one command for each line of an input, prints the
-// items' output in the order of that input, and lists, repeats, cancels and deletes batches.
+// items' output in the order of that input, and lists, changes, repeats, cancels and deletes batches.
 package batch
 
 import (
@@ -12,7 +12,8 @@ import (
 // Command is `ecsctl batch`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("batch", "Run one command for each line of a file, and manage such batches",
-		runCommand(e), listCommand(e), showCommand(e), resultsCommand(e), retryCommand(e), cancelCommand(e), removeCommand(e))
+		runCommand(e), listCommand(e), showCommand(e), resultsCommand(e), retryCommand(e),
+		updateCommand(e), pauseCommand(e), resumeCommand(e), cancelCommand(e), removeCommand(e))
 }
 
 // ended returns how many items have their result.

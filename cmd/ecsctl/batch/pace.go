@@ -13,6 +13,11 @@ import (
 	"ecs/proto/api"
 )
 
+const (
+	parallelUsage = "run at most `N` items at once"
+	rateUsage     = "start at most `N` items per second, such as 5 or 0.5, or in another time, such as 30/m"
+)
+
 // pace is the flags that say how fast the items of a batch start, and when it gives up.
 type pace struct {
 	parallel int
@@ -22,8 +27,8 @@ type pace struct {
 
 func declarePace(flags *pflag.FlagSet) *pace {
 	p := new(pace)
-	flags.IntVar(&p.parallel, "parallel", 0, "run at most `N` items at once")
-	flags.Func("rate", "start at most `N` items per second, such as 5 or 0.5, or in another time, such as 30/m", func(text string) (err error) {
+	flags.IntVar(&p.parallel, "parallel", 0, parallelUsage)
+	flags.Func("rate", rateUsage, func(text string) (err error) {
 		p.rate, err = parseRate(text)
 		return err
 	})

@@ -46,13 +46,20 @@ func (s *session) watch(ctx context.Context, b *api.Batch) {
 	bar := shows && s.screen.columns() > 0
 	var speed meter
 	var waits string
+	var paused bool
 	silentUntil := time.Now().Add(explainAfter)
 	for answered := true; ; {
 		now := time.Now()
+		if b.Paused {
+			speed = meter{} // the pause would spoil the estimate after it
+		} else if paused {
+			waits = "" // so that the next pause is announced too
+		}
+		paused = b.Paused
 		rate := speed.rate(now, ended(b.Counts))
 		switch {
 		case bar && answered:
-			s.screen.setStatus(progressLine(b.Counts, rate, s.screen.columns()-1))
+			s.screen.setStatus(statusLine(b, rate, s.screen.columns()-1))
 		case bar:
 			s.screen.setStatus("the cluster does not respond; trying again")
 		}
@@ -63,7 +70,7 @@ func (s *session) watch(ctx context.Context, b *api.Batch) {
 			s.screen.say("batch %s waits: %s", b.ID, cli.Printable(waits))
 		case shows && !bar:
 			silentUntil = now.Add(linesEvery)
-			s.screen.say("%s", progressLine(b.Counts, rate, 0))
+			s.screen.say("%s", statusLine(b, rate, 0))
 		}
 		pause := explainAfter
 		if bar {
@@ -104,6 +111,14 @@ func (m *meter) rate(now time.Time, ended int) float64 {
 		return float64(ended-first.ended) / now.Sub(first.at).Seconds()
 	}
 	return 0
+}
+
+// statusLine is progressLine, and also says if the batch is paused.
+func statusLine(b *api.Batch, rate float64, width int) string {
+	if b.Paused {
+		return progressLine(b.Counts, 0, width) + ", paused"
+	}
+	return progressLine(b.Counts, rate, width)
 }
 
 // progressLine describes the progress, after a bar if that fits into the width.

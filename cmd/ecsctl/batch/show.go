@@ -95,6 +95,8 @@ func batchTable(batches []api.Batch, withOwner bool, now time.Time) *cli.Table {
 
 func stateText(b *api.Batch) string {
 	switch {
+	case b.Paused:
+		return "paused"
 	case b.Halted && b.Finished():
 		return "halted"
 	case b.Halted && !b.Cancelled:

@@ -1,5 +1,5 @@
-// Package batches serves the routes that submit, show, list, cancel, retry and delete batches, and those for their files and results.
-// It also serves schedules.
+// Package batches serves the routes that submit, show, list, update, cancel, retry and delete batches, and those for
+// their files and results. It also serves schedules.
 package batches
 
 import (
@@ -48,6 +48,8 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
 		{Method: "PUT", Path: "/v2/batches/:id/item-files", Role: access.Run, Handle: h.sendItemFiles, Body: itemTars, Query: "first"},
 		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},
+		{Method: "POST", Path: "/v2/batches/:id/update", Role: access.Run, Handle: h.update,
+			Body: route.UpTo(api.MaxBodyV2)},
 		{Method: "POST", Path: "/v2/batches/:id/retry", Role: access.Run, Handle: h.retry, Body: retryBody},
 	}
 }

@@ -93,3 +93,33 @@ func TestResultsHaveTheNamesAndCellsOfTheirItemsAlsoInARetry(t *testing.T) {
 		b = w.Batch(w.Do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", ""))
 	}
 }
+
+func TestWhoMayUpdateABatch(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	b := w.Batch(submitWith(w, `"rate":5,"parallel":3`, 10))
+	path, operator := "/v2/batches/"+b.ID+"/update", []string{"Authorization", apitest.Basic(apitest.Olga, "o-secret")}
+	refused := func(status int, want, body string, header ...string) {
+		t.Helper()
+		if a := w.Do(http.MethodPost, path, body, header...); a.Status != status || !strings.Contains(string(a.Body), want) {
+			t.Errorf("%s: got %d %s, want %q", body, a.Status, a.Body, want)
+		}
+	}
+	for body, want := range map[string]string{
+		`{}`: "changes nothing", `{"parallel":0}`: "between 1 and", `{"rate":-1}`: "between 0.00001",
+		`{"rate":"0"}`: "must be a number", `{"paused":1}`: "paused", `{"halt":{}}`: "halt",
+	} {
+		refused(http.StatusBadRequest, want, body)
+	}
+	refused(http.StatusNotFound, "no such batch", `{"paused":true}`,
+		"Authorization", apitest.Basic("bob", "b-secret"))
+	refused(http.StatusForbidden, "only its owner", `{"rate":0}`, operator...)
+	w.Do(http.MethodPost, path, `{"paused":true}`, operator...)
+	b = w.Batch(w.Do(http.MethodPost, path, `{"rate":0}`))
+	if !b.Paused || b.State != api.BatchRunning || b.Rate != 0 || b.Parallel != 3 || !results(w, b, "").Paused {
+		t.Errorf("got %+v", b)
+	}
+	if b = w.Batch(w.Do(http.MethodPost, "/v2/batches/"+b.ID+"/cancel", "")); !b.Finished() || b.Paused {
+		t.Errorf("after a cancel: got %+v", b)
+	}
+	refused(http.StatusConflict, "starts no more items", `{"paused":false}`)
+}

@@ -192,6 +192,7 @@ type resultsPage struct {
 // fill adds results until there are no more, or the page is full.
 func (p *resultsPage) fill(ctx context.Context) error {
 	p.BatchResults = api.BatchResults{Results: []api.BatchResult{}, Next: p.query.after, Counts: codec.RenderCounts(p.batch)}
+	p.Paused = p.batch.AwaitsResume() || slices.ContainsFunc(p.retries, (*state.Batch).AwaitsResume)
 	if slices.ContainsFunc(p.retries, func(b *state.Batch) bool { return !b.Finished() }) {
 		return nil
 	}

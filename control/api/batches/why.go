@@ -15,7 +15,7 @@ import (
 // explain adds to the description of a batch why its items wait. Clients print WaitingBecause unasked, so a batch that
 // makes progress gets LimitedBecause instead.
 func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
-	if held := h.Batches.WhyHeld(b); held != "" {
+	if held := h.Batches.WhyHeld(b); held != "" && !v.Paused {
 		v.WaitingBecause = held
 	}
 	sn := h.State.Snapshot()
@@ -27,7 +27,7 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 	if b.Queued > 0 || b.Running == 0 || because == "" {
 		for t := range sn.OpenItems(b) {
 			probes := b.Queued == 0 && failedstart.SourceFailedLast(t)
-			if probes || t.State == task.Pending && (!t.BackingOff || b.Queued == 0) {
+			if probes || t.State == task.Pending && (!t.Deferred() || b.Queued == 0) {
 				because, _ = h.State.WhyPending(ctx, t)
 				// With a rate, it is usual that nothing runs in the moment before the next item is placed.
 				chosen = b.Rate > 0 && time.Since(t.SubmittedAt) < time.Second

@@ -2,6 +2,9 @@ package dashboard
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -28,6 +31,8 @@ func (b batchRow) Badge() badge {
 		return badge{"halting", "warn"}
 	case b.Halted:
 		return badge{"halted", "bad"}
+	case b.Paused:
+		return badge{"paused", "warn"}
 	case !b.Finished():
 		return badge{b.State, "live"}
 	case b.Counts.Failed > 0 && !b.Cancelled:
@@ -90,7 +95,7 @@ func batchesPage(t *request) error {
 
 type batchView struct {
 	batchRow
-	Own      bool // only its owner may retry a batch
+	Own      bool // only its owner may retry a batch, or change its pace
 	Items    *taskList
 	Failures *failedItems // nil if no item has failed
 }
@@ -112,4 +117,24 @@ func batchPage(t *request) (err error) {
 		}
 	}
 	return t.renderLive("batch", page{Title: "Batch " + cmp.Or(v.Name, v.ID), Nav: "batches", Data: v})
+}
+
+// pauseBatch returns the handler that pauses a batch, or resumes it.
+func pauseBatch(paused bool) func(*request) error {
+	return func(t *request) error {
+		return t.post("batches", t.subject("batches")+"/update", fmt.Appendf(nil, `{"paused":%t}`, paused))
+	}
+}
+
+// changePace sends the fields of the form that changes the pace of a batch. An empty rate removes the limit.
+func changePace(t *request) error {
+	body, err := json.Marshal(map[string]json.Number{
+		"parallel": json.Number(t.r.PostForm.Get("parallel")),
+		"rate":     json.Number(cmp.Or(t.r.PostForm.Get("rate"), "0")),
+	})
+	if err != nil {
+		return &api.Problem{Status: http.StatusBadRequest, Title: "Bad request", Code: api.CodeBadRequest,
+			Detail: "write the items at once and the starts per second as numbers, such as 8 and 0.5"}
+	}
+	return t.post("batches", t.subject("batches")+"/update", body)
 }

@@ -56,6 +56,9 @@ func (d *Dashboard) Protocol() route.Protocol {
 		{Method: "GET", Path: "batches/:id", Handle: d.page(batchPage)},
 		{Method: "GET", Path: "batches/:id/results.csv", Handle: d.page(downloadCSV)},
 		{Method: "POST", Path: "batches/:id/cancel", Handle: d.page(action("batches", "cancel"))},
+		{Method: "POST", Path: "batches/:id/pause", Handle: d.page(pauseBatch(true))},
+		{Method: "POST", Path: "batches/:id/resume", Handle: d.page(pauseBatch(false))},
+		{Method: "POST", Path: "batches/:id/pace", Handle: d.page(changePace)},
 		{Method: "POST", Path: "batches/:id/retry", Handle: d.page(action("batches", "retry"))},
 
 		{Method: "GET", Path: "schedules", Handle: d.page(schedulesPage)},

@@ -44,6 +44,9 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		StoredFiles:   FromStoredFiles(t.StoredFiles),
 		Bill:          FromTimings(t.Timings),
 		BackingOff:    t.BackingOff,
+		HeldSince:     FromTime(t.Hold.Since),
+		ReleasedAt:    FromTime(t.Hold.ReleasedAt),
+		HeldFor:       int64(t.Hold.Lasted),
 		Trace:         t.Trace,
 		SubmittedBy:   t.SubmittedBy,
 		Repository:    t.Repository,
@@ -62,6 +65,11 @@ func FromTask(t *task.Task) *ecsv1.Task {
 
 		LinksRevokedAt: FromTime(t.LinksRevokedAt),
 	}
+}
+
+func toHold(m *ecsv1.Task) task.Hold {
+	return task.Hold{Since: ToTime(m.GetHeldSince()), ReleasedAt: ToTime(m.GetReleasedAt()),
+		Lasted: time.Duration(m.GetHeldFor())}
 }
 
 // ToTask returns the task of a message.
@@ -92,6 +100,7 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		StoredFiles:   ToStoredFiles(m.GetStoredFiles()),
 		Timings:       ToTimings(m.GetBill()),
 		BackingOff:    m.GetBackingOff(),
+		Hold:          toHold(m),
 		Trace:         m.GetTrace(),
 		SubmittedBy:   m.GetSubmittedBy(),
 		Repository:    m.GetRepository(),

@@ -99,6 +99,14 @@ func (s *batchChecks) cancel(ctx context.Context) error {
 	return err
 }
 
+func (s *batchChecks) update(ctx context.Context) error {
+	if s.batch == "" {
+		return fmt.Errorf("%w: no batch was accepted", ErrSkipped)
+	}
+	path := "/v2/batches/" + s.batch + "/update"
+	return s.wantIfOffered(ctx, http.StatusConflict, nil, http.MethodPost, path, `{"paused":true}`)
+}
+
 func (s *batchChecks) remove(ctx context.Context) error {
 	if err := s.call(ctx, http.StatusOK, nil, http.MethodGet, "?wait=60s"); err != nil {
 		return err

@@ -157,6 +157,7 @@ func checksOf(t Target) []Check {
 		Check{"listBatches", "list batches", batches.list},
 		Check{"retryBatch", "submit its failed item again", batches.retry},
 		Check{"cancelBatch", "cancel that batch", batches.cancel},
+		Check{"updateBatch", "refuse to pause the cancelled batch", batches.update},
 		Check{"sendBatchFiles", "run a batch with files that were sent", batches.sendFiles},
 		Check{"sendItemFiles", "run a batch with files for each item", batches.sendItemFiles},
 		Check{"removeBatch", "delete a finished batch", batches.remove},

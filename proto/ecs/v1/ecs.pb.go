@@ -68,6 +68,9 @@ type Task struct {
 	LinksRevokedAt int64     `protobuf:"varint,280,opt,name=links_revoked_at,json=linksRevokedAt,proto3" json:"links_revoked_at,omitempty"`    // since log version 9
 	ResumeTickets  []uint64  `protobuf:"fixed64,320,rep,packed,name=resume_tickets,json=resumeTickets,proto3" json:"resume_tickets,omitempty"` // since log version 10
 	PauseWanted    bool      `protobuf:"varint,321,opt,name=pause_wanted,json=pauseWanted,proto3" json:"pause_wanted,omitempty"`               // since log version 10
+	HeldSince      int64     `protobuf:"varint,70,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`                      // since log version 10; see task.Hold
+	ReleasedAt     int64     `protobuf:"varint,71,opt,name=released_at,json=releasedAt,proto3" json:"released_at,omitempty"`                   // since log version 10
+	HeldFor        int64     `protobuf:"varint,72,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`                            // since log version 10
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -366,6 +369,27 @@ func (x *Task) GetPauseWanted() bool {
 		return x.PauseWanted
 	}
 	return false
+}
+
+func (x *Task) GetHeldSince() int64 {
+	if x != nil {
+		return x.HeldSince
+	}
+	return 0
+}
+
+func (x *Task) GetReleasedAt() int64 {
+	if x != nil {
+		return x.ReleasedAt
+	}
+	return 0
+}
+
+func (x *Task) GetHeldFor() int64 {
+	if x != nil {
+		return x.HeldFor
+	}
+	return 0
 }
 
 // Saved describes the newest files of a sandbox that the object store has.
@@ -3303,6 +3327,7 @@ type Command struct {
 	//	*Command_ExpireKeys
 	//	*Command_NoteKeyUse
 	//	*Command_AdoptSchedule
+	//	*Command_UpdateBatch
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -4021,6 +4046,15 @@ func (x *Command) GetAdoptSchedule() *AdoptSchedule {
 	return nil
 }
 
+func (x *Command) GetUpdateBatch() *UpdateBatch {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_UpdateBatch); ok {
+			return x.UpdateBatch
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -4328,6 +4362,10 @@ type Command_AdoptSchedule struct {
 	AdoptSchedule *AdoptSchedule `protobuf:"bytes,333,opt,name=adopt_schedule,json=adoptSchedule,proto3,oneof"` // since log version 10
 }
 
+type Command_UpdateBatch struct {
+	UpdateBatch *UpdateBatch `protobuf:"bytes,350,opt,name=update_batch,json=updateBatch,proto3,oneof"` // since log version 10
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -4475,6 +4513,8 @@ func (*Command_ExpireKeys) isCommand_Kind() {}
 func (*Command_NoteKeyUse) isCommand_Kind() {}
 
 func (*Command_AdoptSchedule) isCommand_Kind() {}
+
+func (*Command_UpdateBatch) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -6216,6 +6256,7 @@ type Batch struct {
 	Timing        *ScheduleTiming `protobuf:"bytes,43,opt,name=timing,proto3" json:"timing,omitempty"`
 	InputOf       string          `protobuf:"bytes,44,opt,name=input_of,json=inputOf,proto3" json:"input_of,omitempty"`
 	SharedFilesOf string          `protobuf:"bytes,45,opt,name=shared_files_of,json=sharedFilesOf,proto3" json:"shared_files_of,omitempty"`
+	Paused        bool            `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"` // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6430,6 +6471,13 @@ func (x *Batch) GetSharedFilesOf() string {
 		return x.SharedFilesOf
 	}
 	return ""
+}
+
+func (x *Batch) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 // Bundle is a stream in the object store that has the entries with the numbers from `first` on.
@@ -7225,6 +7273,75 @@ func (x *StopBatch) GetReason() string {
 	return ""
 }
 
+// UpdateBatch changes the pace of a batch. A parallel of 0 changes nothing.
+type UpdateBatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	Parallel      uint32                 `protobuf:"varint,2,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	Rate          *float64               `protobuf:"fixed64,3,opt,name=rate,proto3,oneof" json:"rate,omitempty"`
+	Paused        *bool                  `protobuf:"varint,4,opt,name=paused,proto3,oneof" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateBatch) Reset() {
+	*x = UpdateBatch{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateBatch) ProtoMessage() {}
+
+func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateBatch.ProtoReflect.Descriptor instead.
+func (*UpdateBatch) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *UpdateBatch) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *UpdateBatch) GetParallel() uint32 {
+	if x != nil {
+		return x.Parallel
+	}
+	return 0
+}
+
+func (x *UpdateBatch) GetRate() float64 {
+	if x != nil && x.Rate != nil {
+		return *x.Rate
+	}
+	return 0
+}
+
+func (x *UpdateBatch) GetPaused() bool {
+	if x != nil && x.Paused != nil {
+		return *x.Paused
+	}
+	return false
+}
+
 type ForgetBatches struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Batches       []string               `protobuf:"bytes,1,rep,name=batches,proto3" json:"batches,omitempty"`
@@ -7234,7 +7351,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7363,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7376,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -7282,7 +7399,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7294,7 +7411,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7307,7 +7424,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -7335,7 +7452,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7347,7 +7464,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7360,7 +7477,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Waited) GetTask() string {
@@ -7387,7 +7504,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7399,7 +7516,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7412,7 +7529,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Found) GetCluster() string {
@@ -7433,7 +7550,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7445,7 +7562,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7458,7 +7575,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -7478,7 +7595,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7490,7 +7607,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7503,7 +7620,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -7531,7 +7648,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7543,7 +7660,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7556,7 +7673,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -7579,7 +7696,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7591,7 +7708,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7604,7 +7721,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -7654,7 +7771,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7666,7 +7783,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7679,7 +7796,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -7708,7 +7825,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7720,7 +7837,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7733,7 +7850,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -7761,7 +7878,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7773,7 +7890,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7786,7 +7903,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -7815,7 +7932,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7827,7 +7944,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7840,7 +7957,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -7876,7 +7993,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7888,7 +8005,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7901,7 +8018,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Setting) GetValue() string {
@@ -7937,7 +8054,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7949,7 +8066,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7962,7 +8079,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -7999,7 +8116,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8011,7 +8128,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8024,7 +8141,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -8074,7 +8191,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8086,7 +8203,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8099,7 +8216,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -8176,7 +8293,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8305,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8318,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -8230,7 +8347,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8242,7 +8359,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8255,7 +8372,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -8290,7 +8407,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8302,7 +8419,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8315,7 +8432,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -8346,7 +8463,7 @@ type RotateKey struct {
 
 func (x *RotateKey) Reset() {
 	*x = RotateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +8475,7 @@ func (x *RotateKey) String() string {
 func (*RotateKey) ProtoMessage() {}
 
 func (x *RotateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +8488,7 @@ func (x *RotateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKey.ProtoReflect.Descriptor instead.
 func (*RotateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RotateKey) GetId() string {
@@ -8418,7 +8535,7 @@ type ExpireKeys struct {
 
 func (x *ExpireKeys) Reset() {
 	*x = ExpireKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8430,7 +8547,7 @@ func (x *ExpireKeys) String() string {
 func (*ExpireKeys) ProtoMessage() {}
 
 func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8443,7 +8560,7 @@ func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeys.ProtoReflect.Descriptor instead.
 func (*ExpireKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 // NoteKeyUse records that API keys were used on the day of the command.
@@ -8456,7 +8573,7 @@ type NoteKeyUse struct {
 
 func (x *NoteKeyUse) Reset() {
 	*x = NoteKeyUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8468,7 +8585,7 @@ func (x *NoteKeyUse) String() string {
 func (*NoteKeyUse) ProtoMessage() {}
 
 func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8481,7 +8598,7 @@ func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteKeyUse.ProtoReflect.Descriptor instead.
 func (*NoteKeyUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *NoteKeyUse) GetIds() []string {
@@ -8502,7 +8619,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8514,7 +8631,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8527,7 +8644,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -8558,7 +8675,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +8687,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +8700,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -8625,7 +8742,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8637,7 +8754,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8650,7 +8767,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -8675,7 +8792,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8687,7 +8804,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8700,7 +8817,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -8743,7 +8860,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8755,7 +8872,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8768,7 +8885,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -8798,7 +8915,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8810,7 +8927,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8823,7 +8940,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -8858,7 +8975,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8870,7 +8987,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8883,7 +9000,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *GossipKey) GetId() string {
@@ -8916,7 +9033,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8928,7 +9045,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8941,7 +9058,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -9004,7 +9121,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9016,7 +9133,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9029,7 +9146,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -9079,7 +9196,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9091,7 +9208,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9104,7 +9221,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *APIKey) GetId() string {
@@ -9289,7 +9406,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9301,7 +9418,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9314,7 +9431,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -9411,7 +9528,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9423,7 +9540,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9436,7 +9553,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Names) GetNames() []string {
@@ -9468,7 +9585,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9480,7 +9597,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9493,7 +9610,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -9585,7 +9702,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9597,7 +9714,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9610,7 +9727,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -9648,7 +9765,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9660,7 +9777,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9673,7 +9790,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -9750,7 +9867,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +9879,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +9892,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -10176,7 +10293,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10188,7 +10305,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10201,7 +10318,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -10244,7 +10361,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10256,7 +10373,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10269,7 +10386,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -10360,7 +10477,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10372,7 +10489,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10385,7 +10502,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -10451,7 +10568,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10463,7 +10580,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10476,7 +10593,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -10701,7 +10818,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10713,7 +10830,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10726,7 +10843,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -10774,7 +10891,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10786,7 +10903,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10799,7 +10916,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Schedule) GetInput() string {
@@ -10881,7 +10998,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10893,7 +11010,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10906,7 +11023,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -10977,7 +11094,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10989,7 +11106,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11002,7 +11119,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -11046,7 +11163,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11058,7 +11175,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11071,7 +11188,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -11124,7 +11241,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11136,7 +11253,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11149,7 +11266,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -11212,7 +11329,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11224,7 +11341,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11237,7 +11354,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -11274,7 +11391,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11286,7 +11403,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11299,7 +11416,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -11389,7 +11506,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11401,7 +11518,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11414,7 +11531,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -11443,7 +11560,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11455,7 +11572,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11468,7 +11585,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -11502,7 +11619,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11514,7 +11631,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11527,7 +11644,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -11547,7 +11664,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11559,7 +11676,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11572,7 +11689,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -11592,7 +11709,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11604,7 +11721,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11617,7 +11734,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -11646,7 +11763,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11658,7 +11775,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11671,7 +11788,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -11725,7 +11842,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11737,7 +11854,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11750,7 +11867,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Member) GetId() string {
@@ -11918,7 +12035,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11930,7 +12047,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11943,7 +12060,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -12069,7 +12186,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12081,7 +12198,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12094,7 +12211,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -12168,7 +12285,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12180,7 +12297,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12193,7 +12310,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -12277,7 +12394,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12289,7 +12406,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12302,7 +12419,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -12333,7 +12450,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12345,7 +12462,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12358,7 +12475,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -12406,7 +12523,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12418,7 +12535,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12431,7 +12548,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -12450,7 +12567,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12462,7 +12579,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12475,7 +12592,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -12529,7 +12646,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12541,7 +12658,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12554,7 +12671,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -12584,7 +12701,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12596,7 +12713,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12609,7 +12726,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -12844,7 +12961,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12856,7 +12973,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12869,7 +12986,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -12903,7 +13020,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12915,7 +13032,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12928,7 +13045,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Take) GetToken() *Token {
@@ -12991,7 +13108,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13003,7 +13120,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13016,7 +13133,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -13038,7 +13155,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13050,7 +13167,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13063,7 +13180,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -13102,7 +13219,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13114,7 +13231,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13127,7 +13244,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -13181,7 +13298,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13193,7 +13310,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13206,7 +13323,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -13222,7 +13339,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13234,7 +13351,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13247,7 +13364,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -13284,7 +13401,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +13413,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +13426,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -13360,7 +13477,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13372,7 +13489,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13385,7 +13502,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -13474,7 +13591,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13486,7 +13603,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13499,7 +13616,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -13517,7 +13634,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13529,7 +13646,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13542,7 +13659,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -13557,7 +13674,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13569,7 +13686,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13582,7 +13699,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -13607,7 +13724,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13619,7 +13736,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13632,7 +13749,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -13648,7 +13765,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13660,7 +13777,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13673,7 +13790,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -13717,7 +13834,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13729,7 +13846,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13742,7 +13859,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -13786,7 +13903,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13798,7 +13915,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13811,7 +13928,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -13846,7 +13963,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13858,7 +13975,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13871,7 +13988,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Redirect) GetId() string {
@@ -13902,7 +14019,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13914,7 +14031,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13927,7 +14044,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -13965,7 +14082,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13977,7 +14094,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13990,7 +14107,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -14048,7 +14165,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14060,7 +14177,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14073,7 +14190,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -14123,7 +14240,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14135,7 +14252,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14148,7 +14265,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -14180,7 +14297,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14192,7 +14309,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14205,7 +14322,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 type FilesUnavailableAnswer struct {
@@ -14216,7 +14333,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14228,7 +14345,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14241,7 +14358,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -14256,7 +14373,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14268,7 +14385,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14281,7 +14398,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -14326,7 +14443,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14338,7 +14455,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14351,7 +14468,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -14437,7 +14554,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14449,7 +14566,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14462,7 +14579,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -14496,7 +14613,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14508,7 +14625,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14521,7 +14638,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -14550,7 +14667,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14562,7 +14679,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14575,7 +14692,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -14603,7 +14720,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14615,7 +14732,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14628,7 +14745,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -14647,7 +14764,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14659,7 +14776,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14672,7 +14789,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -14697,7 +14814,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14709,7 +14826,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14722,7 +14839,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -14784,7 +14901,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14796,7 +14913,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14809,7 +14926,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -14833,7 +14950,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14845,7 +14962,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14858,7 +14975,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -14915,7 +15032,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14927,7 +15044,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14940,7 +15057,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Refusal) GetCode() string {
@@ -14972,7 +15089,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14984,7 +15101,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14997,7 +15114,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 type ReadIndexAnswer struct {
@@ -15010,7 +15127,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15022,7 +15139,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15035,7 +15152,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -15062,7 +15179,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15074,7 +15191,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15087,7 +15204,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -15108,7 +15225,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15120,7 +15237,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15133,7 +15250,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -15167,7 +15284,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15179,7 +15296,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15192,7 +15309,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -15213,7 +15330,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15225,7 +15342,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15238,7 +15355,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -15275,7 +15392,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15287,7 +15404,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15300,7 +15417,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -15341,7 +15458,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15353,7 +15470,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15366,7 +15483,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -15430,7 +15547,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15442,7 +15559,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15455,7 +15572,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -15502,7 +15619,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15514,7 +15631,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15527,7 +15644,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -15568,7 +15685,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15580,7 +15697,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15593,7 +15710,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -15620,7 +15737,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15632,7 +15749,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15645,7 +15762,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 type UpgradeAnswer struct {
@@ -15658,7 +15775,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15670,7 +15787,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15683,7 +15800,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -15709,7 +15826,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15721,7 +15838,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15734,7 +15851,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 type GoAnswer struct {
@@ -15746,7 +15863,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15758,7 +15875,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15771,7 +15888,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -15792,7 +15909,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15804,7 +15921,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15817,7 +15934,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -15843,7 +15960,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15855,7 +15972,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15868,7 +15985,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -15893,7 +16010,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15905,7 +16022,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15918,7 +16035,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -15971,7 +16088,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15983,7 +16100,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15996,7 +16113,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -16008,7 +16125,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16020,7 +16137,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16033,7 +16150,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 type DownloadsAnswer struct {
@@ -16045,7 +16162,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16057,7 +16174,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16070,7 +16187,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -16092,7 +16209,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16104,7 +16221,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16117,7 +16234,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -16151,7 +16268,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16163,7 +16280,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16176,7 +16293,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -16195,7 +16312,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16207,7 +16324,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16220,7 +16337,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -16249,7 +16366,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16261,7 +16378,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16274,7 +16391,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -16352,7 +16469,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16364,7 +16481,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16377,7 +16494,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -16414,7 +16531,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16426,7 +16543,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16439,7 +16556,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -16481,7 +16598,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16493,7 +16610,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16506,7 +16623,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -16540,7 +16657,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16552,7 +16669,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16565,7 +16682,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -16585,7 +16702,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16597,7 +16714,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16610,7 +16727,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -16636,7 +16753,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16648,7 +16765,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16661,7 +16778,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -16678,7 +16795,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16690,7 +16807,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16703,7 +16820,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -16745,7 +16862,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16757,7 +16874,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16770,7 +16887,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -16793,7 +16910,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16805,7 +16922,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16818,7 +16935,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -16852,7 +16969,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16864,7 +16981,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16877,7 +16994,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -16895,7 +17012,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16907,7 +17024,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16920,7 +17037,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -16948,7 +17065,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16960,7 +17077,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16973,7 +17090,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Blob) GetId() string {
@@ -17109,7 +17226,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17121,7 +17238,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17134,7 +17251,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Backup) GetId() string {
@@ -17225,7 +17342,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17237,7 +17354,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17250,7 +17367,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -17289,7 +17406,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17301,7 +17418,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17314,7 +17431,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -17370,7 +17487,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17382,7 +17499,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17395,7 +17512,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -17428,7 +17545,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17440,7 +17557,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17453,7 +17570,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -17519,7 +17636,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17531,7 +17648,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17544,7 +17661,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -17604,7 +17721,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17616,7 +17733,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17629,7 +17746,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Build) GetOwner() string {
@@ -17733,7 +17850,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17745,7 +17862,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17758,7 +17875,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -17788,7 +17905,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17800,7 +17917,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17813,7 +17930,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -17864,7 +17981,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17876,7 +17993,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17889,7 +18006,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -17940,7 +18057,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17952,7 +18069,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17965,7 +18082,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -18017,7 +18134,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18029,7 +18146,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18042,7 +18159,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -18092,7 +18209,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18104,7 +18221,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18117,7 +18234,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -18151,7 +18268,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18163,7 +18280,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18176,7 +18293,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -18196,7 +18313,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18208,7 +18325,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18221,7 +18338,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -18242,7 +18359,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18254,7 +18371,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18267,7 +18384,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -18307,7 +18424,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18319,7 +18436,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18332,7 +18449,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -18408,7 +18525,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18420,7 +18537,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18433,7 +18550,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -18459,7 +18576,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18471,7 +18588,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18484,7 +18601,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -18537,7 +18654,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18549,7 +18666,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18562,7 +18679,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *SavedBase) GetId() string {
@@ -18621,7 +18738,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18633,7 +18750,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18646,7 +18763,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -18694,7 +18811,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18706,7 +18823,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18719,7 +18836,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -18745,7 +18862,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18757,7 +18874,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18770,7 +18887,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -18796,7 +18913,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18808,7 +18925,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18821,7 +18938,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -18884,7 +19001,8 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xb0\t\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\x8b\n" +
+	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03cid\x18\x02 \x01(\tR\x03cid\x12\x14\n" +
@@ -18933,7 +19051,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\rdeadline_span\x18\x8e\x02 \x01(\x03R\fdeadlineSpan\x12)\n" +
 	"\x10links_revoked_at\x18\x98\x02 \x01(\x03R\x0elinksRevokedAt\x12&\n" +
 	"\x0eresume_tickets\x18\xc0\x02 \x03(\x06R\rresumeTickets\x12\"\n" +
-	"\fpause_wanted\x18\xc1\x02 \x01(\bR\vpauseWanted\"\xae\x01\n" +
+	"\fpause_wanted\x18\xc1\x02 \x01(\bR\vpauseWanted\x12\x1d\n" +
+	"\n" +
+	"held_since\x18F \x01(\x03R\theldSince\x12\x1f\n" +
+	"\vreleased_at\x18G \x01(\x03R\n" +
+	"releasedAt\x12\x19\n" +
+	"\bheld_for\x18H \x01(\x03R\aheldFor\"\xae\x01\n" +
 	"\x05Saved\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x0e\n" +
@@ -19247,7 +19370,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xd1 \n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x8c!\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -19342,7 +19465,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"expireKeys\x127\n" +
 	"\fnote_key_use\x18\xcc\x02 \x01(\v2\x12.ecs.v1.NoteKeyUseH\x00R\n" +
 	"noteKeyUse\x12?\n" +
-	"\x0eadopt_schedule\x18\xcd\x02 \x01(\v2\x15.ecs.v1.AdoptScheduleH\x00R\radoptSchedule\x12\x14\n" +
+	"\x0eadopt_schedule\x18\xcd\x02 \x01(\v2\x15.ecs.v1.AdoptScheduleH\x00R\radoptSchedule\x129\n" +
+	"\fupdate_batch\x18\xde\x02 \x01(\v2\x13.ecs.v1.UpdateBatchH\x00R\vupdateBatch\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -19473,7 +19597,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xb5\x06\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xcd\x06\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -19507,7 +19631,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\acolumns\x18* \x03(\tR\acolumns\x12.\n" +
 	"\x06timing\x18+ \x01(\v2\x16.ecs.v1.ScheduleTimingR\x06timing\x12\x19\n" +
 	"\binput_of\x18, \x01(\tR\ainputOf\x12&\n" +
-	"\x0fshared_files_of\x18- \x01(\tR\rsharedFilesOf\"^\n" +
+	"\x0fshared_files_of\x18- \x01(\tR\rsharedFilesOf\x12\x16\n" +
+	"\x06paused\x18F \x01(\bR\x06paused\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
@@ -19577,7 +19702,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tStopBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\")\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x89\x01\n" +
+	"\vUpdateBatch\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x1a\n" +
+	"\bparallel\x18\x02 \x01(\rR\bparallel\x12\x17\n" +
+	"\x04rate\x18\x03 \x01(\x01H\x00R\x04rate\x88\x01\x01\x12\x1b\n" +
+	"\x06paused\x18\x04 \x01(\bH\x01R\x06paused\x88\x01\x01B\a\n" +
+	"\x05_rateB\t\n" +
+	"\a_paused\")\n" +
 	"\rForgetBatches\x12\x18\n" +
 	"\abatches\x18\x01 \x03(\tR\abatches\"F\n" +
 	"\x06Resume\x12\x14\n" +
@@ -20534,7 +20666,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 242)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -20603,180 +20735,181 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*StartItems)(nil),             // 64: ecs.v1.StartItems
 	(*StartedItem)(nil),            // 65: ecs.v1.StartedItem
 	(*StopBatch)(nil),              // 66: ecs.v1.StopBatch
-	(*ForgetBatches)(nil),          // 67: ecs.v1.ForgetBatches
-	(*Resume)(nil),                 // 68: ecs.v1.Resume
-	(*Waited)(nil),                 // 69: ecs.v1.Waited
-	(*Found)(nil),                  // 70: ecs.v1.Found
-	(*ForgetNodes)(nil),            // 71: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),               // 72: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),            // 73: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),            // 74: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),       // 75: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),        // 76: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),              // 77: ecs.v1.NoteStore
-	(*ChangeSettings)(nil),         // 78: ecs.v1.ChangeSettings
-	(*Setting)(nil),                // 79: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),      // 80: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),          // 81: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),             // 82: ecs.v1.DailyUsage
-	(*PutKey)(nil),                 // 83: ecs.v1.PutKey
-	(*RevokeKey)(nil),              // 84: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),              // 85: ecs.v1.UpdateKey
-	(*RotateKey)(nil),              // 86: ecs.v1.RotateKey
-	(*ExpireKeys)(nil),             // 87: ecs.v1.ExpireKeys
-	(*NoteKeyUse)(nil),             // 88: ecs.v1.NoteKeyUse
-	(*PutToken)(nil),               // 89: ecs.v1.PutToken
-	(*SpendToken)(nil),             // 90: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),      // 91: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),        // 92: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),       // 93: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),       // 94: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),              // 95: ecs.v1.GossipKey
-	(*GossipKeys)(nil),             // 96: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),           // 97: ecs.v1.GossipHolder
-	(*APIKey)(nil),                 // 98: ecs.v1.APIKey
-	(*Ceilings)(nil),               // 99: ecs.v1.Ceilings
-	(*Names)(nil),                  // 100: ecs.v1.Names
-	(*JoinToken)(nil),              // 101: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 102: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 103: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 104: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 105: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 106: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 107: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 108: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 109: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 110: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 111: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 112: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 113: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 114: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 115: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 116: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 117: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 118: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 119: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 120: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 121: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 122: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 123: ecs.v1.Member
-	(*AgentMessage)(nil),           // 124: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 125: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 126: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 127: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 128: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 129: ecs.v1.HandOn
-	(*Taken)(nil),                  // 130: ecs.v1.Taken
-	(*Goodbye)(nil),                // 131: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 132: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 133: ecs.v1.Grant
-	(*Take)(nil),                   // 134: ecs.v1.Take
-	(*CallOff)(nil),                // 135: ecs.v1.CallOff
-	(*Held)(nil),                   // 136: ecs.v1.Held
-	(*HandedOn)(nil),               // 137: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 138: ecs.v1.Leave
-	(*Welcome)(nil),                // 139: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 140: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 141: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 142: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 143: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),            // 144: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 145: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 146: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 147: ecs.v1.HostList
-	(*StatusAnswer)(nil),           // 148: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 149: ecs.v1.Redirect
-	(*Refused)(nil),                // 150: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 151: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 152: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 153: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 154: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 155: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 156: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 157: ecs.v1.AttachInput
-	(*InputData)(nil),              // 158: ecs.v1.InputData
-	(*WindowSize)(nil),             // 159: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 160: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 161: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 162: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 163: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 164: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 165: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 166: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 167: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 168: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 169: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 170: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 171: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 172: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 173: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 174: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 175: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 176: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 177: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 178: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 179: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 180: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 181: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 182: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 183: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 184: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 185: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 186: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 187: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 188: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 189: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 190: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 191: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 192: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 193: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 194: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 195: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 196: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 197: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 198: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 199: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 200: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 201: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 202: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 203: ecs.v1.Blob
-	(*Backup)(nil),                 // 204: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 205: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 206: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 207: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 208: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 209: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 210: ecs.v1.Build
-	(*BuildLine)(nil),              // 211: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 212: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 213: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 214: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 215: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 216: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 217: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 218: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 219: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 220: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 221: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 222: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 223: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 224: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 225: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 226: ecs.v1.NetworkAnswer
-	nil,                            // 227: ecs.v1.Spec.LabelsEntry
-	nil,                            // 228: ecs.v1.Headers.ByHostEntry
-	nil,                            // 229: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 230: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 231: ecs.v1.Node.AttributesEntry
-	nil,                            // 232: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 233: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 234: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 235: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 236: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 237: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 238: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 239: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil),    // 240: ecs.v1.ImageManifest.Layer
+	(*UpdateBatch)(nil),            // 67: ecs.v1.UpdateBatch
+	(*ForgetBatches)(nil),          // 68: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 69: ecs.v1.Resume
+	(*Waited)(nil),                 // 70: ecs.v1.Waited
+	(*Found)(nil),                  // 71: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 72: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 73: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 74: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 75: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 76: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 77: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 78: ecs.v1.NoteStore
+	(*ChangeSettings)(nil),         // 79: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 80: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 81: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 82: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 83: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 84: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 85: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 86: ecs.v1.UpdateKey
+	(*RotateKey)(nil),              // 87: ecs.v1.RotateKey
+	(*ExpireKeys)(nil),             // 88: ecs.v1.ExpireKeys
+	(*NoteKeyUse)(nil),             // 89: ecs.v1.NoteKeyUse
+	(*PutToken)(nil),               // 90: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 91: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 92: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 93: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 94: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 95: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 96: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 97: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 98: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 99: ecs.v1.APIKey
+	(*Ceilings)(nil),               // 100: ecs.v1.Ceilings
+	(*Names)(nil),                  // 101: ecs.v1.Names
+	(*JoinToken)(nil),              // 102: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 103: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 104: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 105: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 106: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 107: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 108: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 109: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 110: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 111: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 112: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 113: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 114: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 115: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 116: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 117: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 118: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 119: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 120: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 121: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 122: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 123: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 124: ecs.v1.Member
+	(*AgentMessage)(nil),           // 125: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 126: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 127: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 128: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 129: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 130: ecs.v1.HandOn
+	(*Taken)(nil),                  // 131: ecs.v1.Taken
+	(*Goodbye)(nil),                // 132: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 133: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 134: ecs.v1.Grant
+	(*Take)(nil),                   // 135: ecs.v1.Take
+	(*CallOff)(nil),                // 136: ecs.v1.CallOff
+	(*Held)(nil),                   // 137: ecs.v1.Held
+	(*HandedOn)(nil),               // 138: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 139: ecs.v1.Leave
+	(*Welcome)(nil),                // 140: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 141: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 142: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 143: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 144: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),            // 145: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 146: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 147: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 148: ecs.v1.HostList
+	(*StatusAnswer)(nil),           // 149: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 150: ecs.v1.Redirect
+	(*Refused)(nil),                // 151: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 152: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 153: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 154: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 155: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 156: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 157: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 158: ecs.v1.AttachInput
+	(*InputData)(nil),              // 159: ecs.v1.InputData
+	(*WindowSize)(nil),             // 160: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 161: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 162: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 163: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 164: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 165: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 166: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 167: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 168: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 169: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 170: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 171: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 172: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 173: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 174: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 175: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 176: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 177: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 178: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 179: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 180: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 181: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 182: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 183: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 184: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 185: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 186: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 187: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 188: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 189: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 190: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 191: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 192: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 193: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 194: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 195: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 196: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 197: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 198: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 199: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 200: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 201: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 202: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 203: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 204: ecs.v1.Blob
+	(*Backup)(nil),                 // 205: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 206: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 207: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 208: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 209: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 210: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 211: ecs.v1.Build
+	(*BuildLine)(nil),              // 212: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 213: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 214: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 215: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 216: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 217: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 218: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 219: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 220: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 221: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 222: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 223: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 224: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 225: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 226: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 227: ecs.v1.NetworkAnswer
+	nil,                            // 228: ecs.v1.Spec.LabelsEntry
+	nil,                            // 229: ecs.v1.Headers.ByHostEntry
+	nil,                            // 230: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 231: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 232: ecs.v1.Node.AttributesEntry
+	nil,                            // 233: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 234: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 235: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 236: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 237: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 238: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 239: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 240: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil),    // 241: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -20787,16 +20920,16 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	227, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	228, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	159, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	160, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	228, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	229, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	230, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	229, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	230, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	231, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	9,   // 18: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	22,  // 19: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	22,  // 20: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
@@ -20804,7 +20937,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	19,  // 22: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	18,  // 23: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	21,  // 24: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	231, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	232, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	25,  // 26: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	27,  // 27: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	29,  // 28: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -20819,39 +20952,39 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	51,  // 37: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
 	52,  // 38: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
 	53,  // 39: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	68,  // 40: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	70,  // 41: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	71,  // 42: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	83,  // 43: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	84,  // 44: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	89,  // 45: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	90,  // 46: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	91,  // 47: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	73,  // 48: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	92,  // 49: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	93,  // 50: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	94,  // 51: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	119, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	69,  // 40: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	71,  // 41: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	72,  // 42: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	84,  // 43: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	85,  // 44: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	90,  // 45: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	91,  // 46: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	92,  // 47: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	74,  // 48: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	93,  // 49: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	94,  // 50: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	95,  // 51: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	120, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	28,  // 53: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	85,  // 54: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	86,  // 54: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
 	63,  // 55: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
 	64,  // 56: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
 	66,  // 57: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	67,  // 58: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	68,  // 58: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
 	39,  // 59: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	75,  // 60: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	76,  // 61: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	77,  // 62: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	78,  // 63: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	80,  // 64: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	76,  // 60: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	77,  // 61: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	78,  // 62: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	79,  // 63: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	81,  // 64: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	57,  // 65: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	58,  // 66: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	203, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	203, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	207, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	208, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	208, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	215, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	204, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	204, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	208, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	209, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	209, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	216, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	41,  // 73: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	42,  // 74: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	43,  // 75: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -20860,210 +20993,211 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	47,  // 78: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	37,  // 79: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	38,  // 80: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	210, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	212, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	213, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	214, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	211, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	213, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	214, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	215, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	40,  // 85: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	204, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	204, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	205, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	205, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	205, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	206, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	10,  // 89: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	112, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	114, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	113, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	115, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
 	45,  // 92: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
 	46,  // 93: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	86,  // 94: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	87,  // 95: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	88,  // 96: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	113, // 97: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
-	0,   // 98: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	24,  // 99: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	31,  // 100: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	33,  // 101: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	31,  // 102: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	31,  // 103: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	17,  // 104: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	23,  // 105: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	31,  // 106: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	31,  // 107: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	6,   // 108: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	31,  // 109: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	31,  // 110: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	31,  // 111: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	31,  // 112: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	24,  // 113: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 114: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	15,  // 115: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 116: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	109, // 117: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	55,  // 118: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	55,  // 119: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	55,  // 120: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	61,  // 121: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	232, // 122: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	54,  // 123: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	59,  // 124: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	65,  // 125: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	69,  // 126: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	72,  // 127: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	74,  // 128: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	233, // 129: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	11,  // 130: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	234, // 131: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	81,  // 132: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	235, // 133: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	98,  // 134: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	98,  // 135: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	101, // 136: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	103, // 137: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	95,  // 138: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	95,  // 139: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	95,  // 140: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	99,  // 141: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	100, // 142: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	100, // 143: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	100, // 144: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	100, // 145: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	102, // 146: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	108, // 147: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	24,  // 148: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 149: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	53,  // 150: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	98,  // 151: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	101, // 152: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	103, // 153: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	116, // 154: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	96,  // 155: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	97,  // 156: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	54,  // 157: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	59,  // 158: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	62,  // 159: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	82,  // 160: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	56,  // 161: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	55,  // 162: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	203, // 163: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	208, // 164: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	215, // 165: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	210, // 166: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	204, // 167: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	206, // 168: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	9,   // 169: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	110, // 170: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	105, // 171: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	106, // 172: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	107, // 173: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	77,  // 174: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	236, // 175: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	237, // 176: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	238, // 177: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	111, // 178: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	118, // 179: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	111, // 180: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 181: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	117, // 182: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	118, // 183: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	111, // 184: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	117, // 185: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	239, // 186: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	166, // 187: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	125, // 188: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	126, // 189: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	128, // 190: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	131, // 191: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	129, // 192: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	130, // 193: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	24,  // 194: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	31,  // 195: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	31,  // 196: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	147, // 197: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	127, // 198: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	31,  // 199: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	17,  // 200: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	23,  // 201: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	31,  // 202: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	139, // 203: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	140, // 204: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	141, // 205: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	146, // 206: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	148, // 207: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	149, // 208: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	150, // 209: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	138, // 210: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	133, // 211: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	134, // 212: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	137, // 213: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	135, // 214: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	147, // 215: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	31,  // 216: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	31,  // 217: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	136, // 218: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	136, // 219: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	136, // 220: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	31,  // 221: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	31,  // 222: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	53,  // 223: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	31,  // 224: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 225: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 226: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 227: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	31,  // 228: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	31,  // 229: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	31,  // 230: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	31,  // 231: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 232: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	31,  // 233: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	31,  // 234: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	31,  // 235: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	31,  // 236: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	31,  // 237: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	158, // 238: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	159, // 239: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	27,  // 240: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	163, // 241: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 242: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	24,  // 243: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	166, // 244: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	27,  // 245: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 246: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	24,  // 247: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	166, // 248: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	166, // 249: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	166, // 250: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	173, // 251: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	166, // 252: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	166, // 253: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	166, // 254: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	166, // 255: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	166, // 256: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	188, // 257: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	31,  // 258: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	31,  // 259: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	191, // 260: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	31,  // 261: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	192, // 262: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	166, // 263: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	103, // 264: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	166, // 265: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	31,  // 266: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	209, // 267: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	209, // 268: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	211, // 269: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	211, // 270: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	240, // 271: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	31,  // 272: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	223, // 273: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	31,  // 274: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	18,  // 275: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 276: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	79,  // 277: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	81,  // 278: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	122, // 279: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	280, // [280:280] is the sub-list for method output_type
-	280, // [280:280] is the sub-list for method input_type
-	280, // [280:280] is the sub-list for extension type_name
-	280, // [280:280] is the sub-list for extension extendee
-	0,   // [0:280] is the sub-list for field type_name
+	87,  // 94: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	88,  // 95: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	89,  // 96: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	114, // 97: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	67,  // 98: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
+	0,   // 99: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	24,  // 100: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	31,  // 101: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	33,  // 102: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	31,  // 103: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	31,  // 104: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	17,  // 105: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	23,  // 106: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	31,  // 107: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	31,  // 108: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	6,   // 109: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	31,  // 110: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	31,  // 111: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	31,  // 112: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	31,  // 113: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	24,  // 114: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 115: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	15,  // 116: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 117: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	110, // 118: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	55,  // 119: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	55,  // 120: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	55,  // 121: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	61,  // 122: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	233, // 123: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	54,  // 124: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	59,  // 125: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	65,  // 126: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	70,  // 127: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	73,  // 128: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	75,  // 129: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	234, // 130: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	11,  // 131: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	235, // 132: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	82,  // 133: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	236, // 134: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	99,  // 135: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	99,  // 136: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	102, // 137: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	104, // 138: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	96,  // 139: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	96,  // 140: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	96,  // 141: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	100, // 142: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	101, // 143: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	101, // 144: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	101, // 145: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	101, // 146: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	103, // 147: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	109, // 148: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	24,  // 149: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 150: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	53,  // 151: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	99,  // 152: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	102, // 153: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	104, // 154: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	117, // 155: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	97,  // 156: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	98,  // 157: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	54,  // 158: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	59,  // 159: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	62,  // 160: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	83,  // 161: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	56,  // 162: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	55,  // 163: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	204, // 164: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	209, // 165: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	216, // 166: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	211, // 167: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	205, // 168: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	207, // 169: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	9,   // 170: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	111, // 171: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	106, // 172: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	107, // 173: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	108, // 174: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	78,  // 175: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	237, // 176: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	238, // 177: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	239, // 178: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	112, // 179: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	119, // 180: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	112, // 181: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 182: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	118, // 183: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	119, // 184: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	112, // 185: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	118, // 186: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	240, // 187: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	167, // 188: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	126, // 189: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	127, // 190: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	129, // 191: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	132, // 192: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	130, // 193: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	131, // 194: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	24,  // 195: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	31,  // 196: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	31,  // 197: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	148, // 198: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	128, // 199: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	31,  // 200: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	17,  // 201: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	23,  // 202: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	31,  // 203: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	140, // 204: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	141, // 205: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	142, // 206: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	147, // 207: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	149, // 208: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	150, // 209: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	151, // 210: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	139, // 211: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	134, // 212: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	135, // 213: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	138, // 214: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	136, // 215: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	148, // 216: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	31,  // 217: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	31,  // 218: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	137, // 219: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	137, // 220: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	137, // 221: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	31,  // 222: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	31,  // 223: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	53,  // 224: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	31,  // 225: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 226: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 227: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 228: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	31,  // 229: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	31,  // 230: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	31,  // 231: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	31,  // 232: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 233: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	31,  // 234: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	31,  // 235: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	31,  // 236: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	31,  // 237: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	31,  // 238: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	159, // 239: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	160, // 240: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	27,  // 241: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	164, // 242: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 243: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	24,  // 244: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	167, // 245: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	27,  // 246: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 247: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	24,  // 248: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	167, // 249: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	167, // 250: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	167, // 251: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	174, // 252: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	167, // 253: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	167, // 254: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	167, // 255: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	167, // 256: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	167, // 257: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	189, // 258: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	31,  // 259: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	31,  // 260: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	192, // 261: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	31,  // 262: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	193, // 263: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	167, // 264: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 265: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	167, // 266: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	31,  // 267: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	210, // 268: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	210, // 269: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	212, // 270: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	212, // 271: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	241, // 272: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	31,  // 273: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	224, // 274: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	31,  // 275: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	18,  // 276: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 277: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	80,  // 278: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	82,  // 279: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	123, // 280: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	281, // [281:281] is the sub-list for method output_type
+	281, // [281:281] is the sub-list for method input_type
+	281, // [281:281] is the sub-list for extension type_name
+	281, // [281:281] is the sub-list for extension extendee
+	0,   // [0:281] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -21147,8 +21281,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_ExpireKeys)(nil),
 		(*Command_NoteKeyUse)(nil),
 		(*Command_AdoptSchedule)(nil),
+		(*Command_UpdateBatch)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[104].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[67].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[105].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -21175,8 +21311,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Schedule)(nil),
 		(*SnapshotRecord_History)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[116].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[124].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[117].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[125].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -21184,8 +21320,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[125].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[132].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[126].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[133].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -21200,8 +21336,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_CallOff)(nil),
 		(*ControlMessage_Hosts)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[150].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[157].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[151].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[158].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -21212,7 +21348,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   241,
+			NumMessages:   242,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -62,6 +62,11 @@ class BatchStatus:
         """Whether the batch has stopped early, because the condition in its option `halt` was met."""
         return bool(self.record.get("halted"))
 
+    @property
+    def paused(self) -> bool:
+        """Whether the batch starts no items until `Batch.resume` is called. Its `state` does not show this."""
+        return bool(self.record.get("paused"))
+
 
 class Batch:
     """A batch in the cluster. `Client.submit_batch` and `Client.batch` return objects of this class.
@@ -86,6 +91,7 @@ class Batch:
         self._missing_files_key: str | None = None  # the idempotency key of a submission that still sends files
         self._outdates_files = False  # whether it is a retry whose files should replace ones that were saved
         self._halt_is_known = False
+        self._pause_is_known = False
         self._last_warning = ""
         self._name = "" if id.startswith("0") else id  # every id begins with 0, and no name does
         self._outdated_because = ""
@@ -132,7 +138,9 @@ class Batch:
         deadline = deadline_in(timeout)
         try:
             first, *retries = (
-                self._transport.wait(Request("GET", path("batches", id), deadline=deadline), f"batch {id}")
+                self._transport.wait(
+                    Request("GET", path("batches", id), deadline=deadline), f"batch {id}", look=self._tell_of_pause
+                )
                 for id in self._run(True, deadline)
             )
             if retries:  # the last retry has run all items that had not succeeded
@@ -180,6 +188,36 @@ class Batch:
         The largest group comes first, but groups of cancelled items always come last.
         """
         return group(self.results(ordered=False, unsuccessful=True, retries=retries))
+
+    def update(self, *, parallel: int | None = None, rate: float | str | None = None) -> BatchStatus:
+        """Change how fast the items start. `rate="none"` removes the limit, and an option that you omit stays as it is.
+
+        Running items continue. Raises Conflict if the batch has finished, halted or been cancelled.
+        """
+        if parallel is None and rate is None:
+            raise ValueError("there is nothing to change: give parallel or rate")
+        if rate == "none":
+            return self._change({**pace_members(parallel, None, None), "rate": 0})
+        return self._change(pace_members(parallel, rate, None))
+
+    def pause(self) -> BatchStatus:
+        """Start no more items, and no automatic retries, until `resume` is called. Running items continue."""
+        return self._change({"paused": True})
+
+    def resume(self) -> BatchStatus:
+        """Continue a paused batch."""
+        return self._change({"paused": False})
+
+    def _change(self, body: dict[str, Any]) -> BatchStatus:
+        ids = self._run()
+        if len(ids) > 1:  # if all have finished, the cluster's refusal for the last one says so
+            ids = [id for id in ids if Batch(self._transport, id).status().state != "finished"] or ids[-1:]
+        headers = {"Content-Type": "application/json"}
+        for id in ids:
+            request = Request("POST", path("batches", id, "/update"), {}, headers, io.BytesIO(encode(body)))
+            record = self._transport.call(request)
+            pass_on_warning(record)
+        return _status(record)
 
     def cancel(self) -> None:
         """Cancel all unfinished items.
@@ -242,6 +280,7 @@ class Batch:
             began = time.monotonic()
             query = {"after": str(after), **flags}
             page = self._transport.call(Request("GET", self._path + "/results", query), hold=HOLD)
+            self._tell_of_pause(page)
             for record in page["results"] or ():
                 result = Result(self._transport, record, record.get("task"), self.id)._prefetch()
                 folders.save(result)
@@ -252,6 +291,11 @@ class Batch:
             if page["next"] == after:
                 pace(began)
             after = page["next"]
+
+    def _tell_of_pause(self, response: dict[str, Any]) -> None:
+        if response.get("paused") and not self._pause_is_known:
+            logging.getLogger("ecs").warning("batch %s is paused, so this call waits until it is resumed", self.id)
+        self._pause_is_known = bool(response.get("paused"))
 
     def _warn_once(self, result: Result) -> None:
         if (warning := result.record.get("warning")) and warning != self._last_warning:

@@ -159,6 +159,33 @@ class Results(Case):
         self.assertEqual(node.seen[-1].path, "/v2/batches/0b1/cancel")
 
 
+class Changes(Case):
+    RECORD = {"id": "0b1", "state": "running", "paused": True, "counts": dict.fromkeys(
+        ["items", "waiting", "running", "succeeded", "failed", "cancelled"], 0)}
+
+    def test_only_what_is_given_changes(self):
+        node = self.node(*[answer(self.RECORD)] * 4)
+        batch = self.client(node).batch("0b1")
+        self.assertTrue(batch.pause().paused)
+        batch.resume()
+        batch.update(rate="30/m")
+        batch.update(parallel=2, rate="none")
+        self.assertRaises(ValueError, batch.update)
+        self.assertEqual({seen.path for seen in node.seen}, {"/v2/batches/0b1/update"})
+        self.assertEqual([json.loads(seen.body) for seen in node.seen], [
+            {"paused": True}, {"paused": False}, {"rate": 0.5}, {"parallel": 2, "rate": 0}])
+
+    def test_whoever_waits_is_told_of_a_pause_once(self):
+        first, second = (answer({**json.loads(page(i + 1, i)[2]), "paused": True}) for i in range(2))
+        for answers, call in [
+            ([first, second, page(4, 2, 3)], lambda batch: list(batch.results())),
+            ([answer(self.RECORD), answer({**self.RECORD, "state": "finished"})], lambda batch: batch.wait()),
+        ]:
+            with self.assertLogs("ecs") as logs:
+                call(self.client(self.node(*answers)).batch("0b1"))
+            self.assertEqual(["is paused" in line for line in logs.output], [True])
+
+
 class Failures(Case):
     HALTED = {"outcome": "cancelled", "exit_code": None, "reason": "its batch halted after 1 of 4 items had failed"}
 

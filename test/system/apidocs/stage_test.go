@@ -111,7 +111,7 @@ func (s *stage) variables(t *testing.T, e example) []string {
 	case "PUT /v2/batches/{id}/files":
 		lines := fmt.Sprintf(`{"task":{"image":%q,"command":["true"],"await_files":true}}`+"\n{}", images.Demo)
 		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "POST /v2/batches", lines).ID)
-	case "POST /v2/batches/{id}/cancel":
+	case "POST /v2/batches/{id}/cancel", "POST /v2/batches/{id}/update":
 		return append(env, "BATCH_ID="+s.batch(t, "exec sleep 300"))
 	case "DELETE /v2/batches/{id}":
 		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "GET /v2/batches/"+s.batch(t, "true")+"?wait=1m", nil).ID)

@@ -442,6 +442,27 @@ sendItemFiles:
       submitted_at: *submitted
       spec: *spec
 
+updateBatch:
+  - path: /v2/batches/$BATCH_ID/update
+    body: slower
+    python: |
+      client.batch(os.environ["BATCH_ID"]).update(parallel=2, rate=0.5)
+    go: |
+      change := api.BatchUpdate{Parallel: 2, Rate: new(0.5)}
+      batch, err := client.UpdateBatch(ctx, os.Getenv("BATCH_ID"), change)
+      CHECK
+      fmt.Println(batch.Rate)
+    answer:
+      id: *batch
+      state: running
+      counts: {items: 2, waiting: 1, running: 1, succeeded: 0, failed: 0, cancelled: 0}
+      parallel: 2
+      rate: 0.5
+      owner: *owner
+      cid: *cid
+      submitted_at: *submitted
+      spec: *spec
+
 cancelBatch:
   - path: /v2/batches/$BATCH_ID/cancel
     python: |
