@@ -41,16 +41,18 @@ func (t *Table) line(cells []string) (line []byte) {
 
 // harmless returns a cell that neither a spreadsheet nor a terminal obeys. It does not change such a cell again.
 func (t *Table) harmless(original string) string {
-	cell := withoutControls(original)
-	if cell != original {
-		t.escaped++
+	if t.options.Exact {
+		return original
 	}
-	if strings.Contains(cell, "=") && innerFormula().MatchString(cell) {
+	cell := withoutControls(original)
+	if strings.Contains(cell, "=") {
 		cell = innerFormula().ReplaceAllString(cell, "$1'=")
-		t.defused++
 	}
 	if isFormula(cell) {
-		return "'" + cell
+		cell = "'" + cell
+	}
+	if cell != original {
+		t.changed++
 	}
 	return cell
 }

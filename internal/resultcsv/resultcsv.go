@@ -1,8 +1,8 @@
 // Package resultcsv formats the results of a batch as CSV, for ecsctl and the dashboard.
 //
 // A row has the item's input, its outcome, exit code and stdout, and then any fields of the JSON object in
-// that stdout. All of this is untrusted, so no cell is a formula for a spreadsheet or a command for a terminal.
-// Numbers stay as they are, so that programs can compute with them.
+// that stdout. All of this is untrusted, so no cell is a formula for a spreadsheet or a command for a terminal,
+// unless Options.Exact is set. Numbers stay as they are, so that programs can compute with them.
 package resultcsv
 
 import (
@@ -27,24 +27,36 @@ const MaxStdout = 8 << 20
 // outputMissing replaces the outcome "exited" in a row that lacks its stdout, because a file has no exit status.
 const outputMissing = "output_missing"
 
-var resultColumns = []string{"outcome", "exit_code", "stdout"}
+// Options say what a table has besides its usual columns, and how it is written.
+type Options struct {
+	Fields  []string // the members of the JSON object in stdout that become columns
+	Exact   bool     // cells stay as they are, even if a spreadsheet or a terminal would obey them
+	Reasons bool     // a column says why an item has not succeeded
+	BOM     bool     // a byte-order mark tells Excel that the file is UTF-8
+}
+
+// resultColumns returns the names of the columns that every result has.
+func (o Options) resultColumns() []string {
+	if o.Reasons {
+		return []string{"outcome", "exit_code", "stdout", "reason"}
+	}
+	return []string{"outcome", "exit_code", "stdout"}
+}
 
 // Table formats the rows of one batch. Its memory does not grow with their number.
 type Table struct {
 	columns []string // of the input; none if that consists of lines
 	whole   bool     // the items have their rows, and not only the cells that their command uses
-	fields  []string
+	options Options
 
 	unseen        []string // the fields that no object has had so far
 	objects       int
-	escaped, long int // how many cells have escape sequences, and how many are too long for a spreadsheet
-	defused       int // how many cells have got an apostrophe inside
+	changed, long int // how many cells were made harmless, and how many are too long for a spreadsheet
 }
 
-// New returns the table for a batch. sample is any of its results, or nil if there is none. fields are the members
-// of the JSON object in stdout that become columns.
-func New(b *api.Batch, sample *api.BatchResult, fields []string) *Table {
-	t := &Table{columns: b.Columns, whole: len(b.Columns) > 0, fields: fields, unseen: slices.Clone(fields)}
+// New returns the table for a batch. sample is any of its results, or nil if there is none.
+func New(b *api.Batch, sample *api.BatchResult, o Options) *Table {
+	t := &Table{columns: b.Columns, whole: len(b.Columns) > 0, options: o, unseen: slices.Clone(o.Fields)}
 	if !t.whole && sample != nil {
 		t.columns = slices.Sorted(maps.Keys(sample.Cells))
 	}
@@ -57,7 +69,8 @@ func (t *Table) Header() []byte {
 	if len(inputs) == 0 {
 		inputs = []string{"input"}
 	}
-	names := slices.Concat(inputs, resultColumns, t.fields)
+	resultColumns := t.options.resultColumns()
+	names := slices.Concat(inputs, resultColumns, t.options.Fields)
 	for i, name := range names { // names must differ in the form that a reader gets
 		names[i] = t.harmless(strings.ReplaceAll(name, "\r\n", "\n"))
 	}
@@ -89,17 +102,20 @@ func (t *Table) Header() []byte {
 		}
 		owner[names[i]] = i
 	}
+	if t.options.BOM {
+		return append([]byte("\ufeff"), t.line(names)...)
+	}
 	return t.line(names)
 }
 
-// Row returns the line for a result. stdout is what the caller could get of that stream. missing has a sentence
-// for each part that the line lacks.
-func (t *Table) Row(r *api.BatchResult, stdout []byte) (line []byte, missing []string) {
+// Row returns the line for a result. stdout is what the caller could get of that stream, and stderr needs only its
+// last ReasonBytes. missing has a sentence for each part that the line lacks.
+func (t *Table) Row(r *api.BatchResult, stdout, stderr []byte) (line []byte, missing []string) {
 	cells, ok := t.inputOf(r)
 	if !ok {
 		missing = append(missing, "its stored cells do not match the columns of the other items: run the batch with --csv, or print it with --json")
 	}
-	outcome, code, fields := r.Outcome, "", make([]string, len(t.fields))
+	outcome, code, fields := r.Outcome, "", make([]string, len(t.options.Fields))
 	if r.ExitCode != nil {
 		code = strconv.Itoa(*r.ExitCode)
 	}
@@ -108,12 +124,16 @@ func (t *Table) Row(r *api.BatchResult, stdout []byte) (line []byte, missing []s
 			outcome = outputMissing
 		}
 	} else if len(fields) > 0 && !t.fillFields(fields, stdout) && r.Succeeded() {
-		missing = append(missing, "its stdout is not one JSON object, so its fields are empty: let the program print everything else on stderr")
+		missing = append(missing, whyNoObject(stdout))
 	}
 	if rest, found := bytes.CutSuffix(stdout, []byte("\n")); found {
 		stdout = bytes.TrimSuffix(rest, []byte("\r"))
 	}
-	return t.line(slices.Concat(cells, []string{outcome, code, string(stdout)}, fields)), missing
+	cells = append(cells, outcome, code, string(stdout))
+	if t.options.Reasons {
+		cells = append(cells, reasonOf(r, stderr, missing))
+	}
+	return t.line(append(cells, fields...)), missing
 }
 
 // inputOf returns a cell for each column of the input, and whether the result fits these columns.
@@ -154,7 +174,7 @@ func (t *Table) fillFields(cells []string, stdout []byte) bool {
 	}
 	t.objects++
 	t.unseen = slices.DeleteFunc(t.unseen, func(name string) bool { return object[name] != nil })
-	for i, name := range t.fields {
+	for i, name := range t.options.Fields {
 		cells[i] = text.OfJSON(object[name])
 	}
 	return true
@@ -168,11 +188,9 @@ func (t *Table) Warnings() (all []string) {
 	if t.objects > 0 && len(t.unseen) > 0 {
 		all = append(all, fmt.Sprintf("no item has printed the field %s: check its spelling", strings.Join(t.unseen, " or ")))
 	}
-	if t.escaped > 0 {
-		all = append(all, fmt.Sprintf(`in %d of the cells, control characters or bytes that are not UTF-8 are written like \x1b: --json prints the exact output`, t.escaped))
-	}
-	if t.defused > 0 {
-		all = append(all, fmt.Sprintf("in %d of the cells, = after a semicolon, tab or line break is written as '=, because a spreadsheet might evaluate it: --json prints the exact output", t.defused))
+	if t.changed > 0 {
+		all = append(all, fmt.Sprintf(`in %d of the cells, ' was put before what a spreadsheet might evaluate, or `+
+			`control characters and invalid UTF-8 are written like \x1b: --exact-cells changes no cell`, t.changed))
 	}
 	if t.long > 0 {
 		all = append(all, fmt.Sprintf("in %d of the cells, there are more than the %d characters that Excel can hold: read the table with a program such as pandas", t.long, longestInExcel))

@@ -27,15 +27,42 @@ func TestCellsAreSafeAndNumbersStay(t *testing.T) {
 
 func TestDamagedOutputIsLeftOut(t *testing.T) {
 	r := &api.BatchResult{Name: "a", Outcome: api.OutcomeExited, Stdout: &api.Stream{Bytes: 2, Kept: 2, SHA256: "00"}}
-	if row, missing := New(new(api.Batch), r, nil).Row(r, []byte("12")); string(row) != "a,output_missing,,\n" || missing == nil {
+	if row, missing := New(new(api.Batch), r, Options{}).Row(r, []byte("12"), nil); string(row) != "a,output_missing,,\n" || missing == nil {
 		t.Errorf("got %q, %q", row, missing)
+	}
+}
+
+func TestNumbersThatJSONLacksAreNamed(t *testing.T) {
+	for stdout, want := range map[string]string{
+		`{"price": NaN}`: "has NaN", ` {"a": [-Infinity]}`: "has Infinity",
+		`{"a": "NaN"} done`: "on stderr", "NaN": "on stderr", "{": "on stderr", "": "on stderr",
+	} {
+		size := int64(len(stdout))
+		r := &api.BatchResult{Outcome: api.OutcomeExited, ExitCode: new(0), Stdout: &api.Stream{Bytes: size, Kept: size}}
+		_, missing := New(new(api.Batch), r, Options{Fields: []string{"price"}}).Row(r, []byte(stdout), nil)
+		if len(missing) != 1 || !strings.Contains(missing[0], want) {
+			t.Errorf("%q: got %q, want %q", stdout, missing, want)
+		}
+	}
+}
+
+func TestAReasonHasTheEndOfStderr(t *testing.T) {
+	for want, r := range map[string]*api.BatchResult{
+		"b\nc\nKeyError":           {},
+		"too slow\nb\nc\nKeyError": {Reason: "too slow"},
+		"the real end":             {Stderr: &api.Stream{Tail: "the real end\n"}},
+		"":                         {Outcome: api.OutcomeExited, ExitCode: new(0)},
+	} {
+		if got := reasonOf(r, []byte("a\nb\r\n\nc\nKeyError\n"), nil); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 
 // checkTable uses the words as columns, cells, fields and stdout.
 func checkTable(t *testing.T, words []string) {
-	table, size := New(&api.Batch{Columns: words}, nil, words), int64(len(words[0]))
-	row, _ := table.Row(&api.BatchResult{Row: words, Stdout: &api.Stream{Bytes: size, Kept: size}}, []byte(words[0]))
+	table, size := New(&api.Batch{Columns: words}, nil, Options{Fields: words}), int64(len(words[0]))
+	row, _ := table.Row(&api.BatchResult{Row: words, Stdout: &api.Stream{Bytes: size, Kept: size}}, []byte(words[0]), nil)
 	file := append(table.Header(), row...)
 	got, err := csv.NewReader(bytes.NewReader(file)).ReadAll()
 	if err != nil || len(got) != 2 || len(got[0]) != 2*len(words)+3 || !utf8.Valid(file) || bytes.ContainsAny(file, "\x00\x1b") {

@@ -19,9 +19,9 @@ func (s *session) fetchRendered(ctx context.Context, b *api.Batch, r *api.BatchR
 		return it, it.render(s.how), nil
 	}
 	if s.table == nil {
-		s.table = resultcsv.New(b, r, s.how.fields)
+		s.table = resultcsv.New(b, r, s.how.table)
 	}
-	row, missing := s.table.Row(r, it.stdout)
+	row, missing := s.table.Row(r, it.stdout, it.stderr)
 	it.unfit, it.missing = len(missing) > 0 && len(it.missing) == 0, append(it.missing, missing...)
 	if isFirst {
 		row = append(s.table.Header(), row...)
@@ -39,7 +39,7 @@ func onlyForRow(task *api.Task, succeeded bool) {
 	}
 }
 
-// finishTable prints the warnings about a table, or its header if it has no rows.
+// finishTable prints the warnings about a table, and its header if it has no rows.
 func (s *session) finishTable(ctx context.Context, b *api.Batch) error {
 	if s.table == nil && s.how.skip == 0 {
 		var sample *api.BatchResult
@@ -52,12 +52,20 @@ func (s *session) finishTable(ctx context.Context, b *api.Batch) error {
 				sample = &page.Results[0]
 			}
 		}
-		return s.screen.printStdout(resultcsv.New(b, sample, s.how.fields).Header())
+		s.table = resultcsv.New(b, sample, s.how.table)
+		if err := s.screen.printStdout(s.table.Header()); err != nil {
+			return err
+		}
 	}
+	s.warnOfTable()
+	return nil
+}
+
+// warnOfTable prints the warnings about the rows so far.
+func (s *session) warnOfTable() {
 	if s.table != nil {
 		for _, warning := range s.table.Warnings() {
 			s.screen.say("warning: %s", cli.Printable(warning))
 		}
 	}
-	return nil
 }

@@ -38,6 +38,22 @@ func TestEveryKindOfInputBecomesATable(t *testing.T) {
 	}
 }
 
+func TestChangedCellsAreCountedOrStayOnRequest(t *testing.T) {
+	w := newTeam(t)
+	stdout, stderr := w.ecsctl(0, "@nasa\n+49 30\n-3\n", "batch run --csv i")
+	mentions(t, stdout+stderr, `"'@nasa"`, "in 4 of the cells", "--exact-cells")
+	const exact = "\"@nasa\",exited,0,\"@nasa\"\n\"+49 30\",exited,0,\"+49 30\"\n-3,exited,0,-3\n"
+	stderr = w.prints("input"+ofResult+exact, "", "batch results --csv --exact-cells --last")
+	if strings.Contains(stderr, "warning") {
+		t.Errorf("got %q", stderr)
+	}
+	w.ecsctl(2, "", "batch results --exact-cells --last")
+
+	stdout, stderr = w.ecsctl(1, "reason\na\nb!\n", "batch run --csv --reasons --bom --table - i {reason}")
+	mentions(t, stdout, "\ufeffinput_reason,outcome,exit_code,stdout,reason\na,exited,0,a,\n", `exited,1,,"see its`)
+	mentions(t, stderr, "results --csv --reasons --bom 0")
+}
+
 func TestATableHasTheResultsOfRetries(t *testing.T) {
 	w := newTeam(t)
 	_, stderr := w.ecsctl(1, "sku,u\n1,a!\n2,b\n", "batch run --csv --table - i {u}")

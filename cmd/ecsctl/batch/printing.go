@@ -11,6 +11,7 @@ import (
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/extract"
 	"ecs/cmd/ecsctl/internal/results"
+	"ecs/internal/resultcsv"
 	"ecs/proto/api"
 )
 
@@ -18,7 +19,7 @@ import (
 type printing struct {
 	json, unordered, failed, progress bool
 	csv                               bool
-	fields                            []string
+	table                             resultcsv.Options
 	tag, retries                      bool
 	skip                              int
 	copies                            []string         // the values of --output
@@ -39,7 +40,21 @@ func declarePrinting(flags *pflag.FlagSet) *printing {
 // declareCSV declares the flags for a table. A retry has none, because it prints only some of the items.
 func (p *printing) declareCSV(more string) {
 	p.flags.BoolVar(&p.csv, "csv", false, "print a table with each item's input, outcome, exit_code and stdout after all retries"+more)
-	p.flags.StringSliceVar(&p.fields, "fields", nil, "with --csv, add a column for each of these `NAMES` of the JSON object that an item prints, as in price,title")
+	p.flags.StringSliceVar(&p.table.Fields, "fields", nil, "with --csv, add a column for each of these `NAMES` of the JSON object that an item prints, as in price,title")
+	p.flags.BoolVar(&p.table.Exact, "exact-cells", false,
+		"with --csv, change no cell, even if a spreadsheet would take it for a formula; use it for programs")
+	p.flags.BoolVar(&p.table.Reasons, "reasons", false, "with --csv, add a column that says why an item has failed")
+	p.flags.BoolVar(&p.table.BOM, "bom", false, "with --csv, begin with a byte-order mark, so that Excel reads UTF-8")
+}
+
+// tableSwitches returns those flags of a table that have no value and are set.
+func (p *printing) tableSwitches() (words []string) {
+	for _, name := range []string{"exact-cells", "reasons", "bom"} {
+		if f := p.flags.Lookup(name); f != nil && f.Value.String() == "true" {
+			words = append(words, "--"+name)
+		}
+	}
+	return words
 }
 
 // declareCopies declares --output for a command whose batch has its outputs already.
@@ -52,8 +67,8 @@ func (p *printing) check(detach bool) (err error) {
 	p.outputs, err = results.ParseOutputs(p.copies)
 	p.copier = newCopier(p.outputs)
 	p.retries = p.retries || p.csv
-	for i, name := range p.fields {
-		p.fields[i] = strings.TrimSpace(name)
+	for i, name := range p.table.Fields {
+		p.table.Fields[i] = strings.TrimSpace(name)
 	}
 	switch {
 	case err != nil:
@@ -62,15 +77,20 @@ func (p *printing) check(detach bool) (err error) {
 		return cli.Usagef("--tag can't be used with --json, whose lines name their items already")
 	case p.csv && (p.json || p.tag):
 		return cli.Usagef("--csv can't be used with --json or --tag: choose one format")
-	case p.flags.Changed("fields") && (!p.csv || len(p.fields) == 0 || slices.Contains(p.fields, "")):
+	case p.flags.Changed("fields") && (!p.csv || len(p.table.Fields) == 0 || slices.Contains(p.table.Fields, "")):
 		return cli.Usagef("--fields needs --csv and the names of the fields, as in --csv --fields price,title")
+	case len(p.tableSwitches()) > 0 && !p.csv:
+		return cli.Usagef("%s needs --csv", p.tableSwitches()[0])
+	case len(p.tableSwitches()) > 0 && detach:
+		return cli.Usagef("--detach prints only the batch's id: give %s to `ecsctl batch results --csv` later",
+			p.tableSwitches()[0])
 	case p.skip < 0:
 		return cli.Usagef("--skip must not be negative")
 	case p.outputs.WantsStdout():
 		return cli.Usagef("--output PATH:- is not possible in a batch, because each item has a tar of its own: name a directory instead of -")
 	case detach && p.outputs.Copies():
 		return cli.Usagef("--output PATH:LOCAL copies when an item has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl batch results --output PATH:LOCAL` later")
-	case detach && (p.json || p.tag || p.unordered || p.fields != nil):
+	case detach && (p.json || p.tag || p.unordered || p.table.Fields != nil):
 		return cli.Usagef("--detach prints only the batch's id: give --json, --fields, --tag and --unordered to `ecsctl batch results` later")
 	}
 	return nil
@@ -120,7 +140,7 @@ func (p *printing) resultsCommand(id string, printed int) string {
 	if p.failed {
 		more = append(more, "--failed")
 	}
-	for _, name := range p.fields {
+	for _, name := range p.table.Fields {
 		if strings.ContainsAny(name, `,"`) { // the flag's value is a line of CSV
 			name = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 		}
@@ -128,6 +148,7 @@ func (p *printing) resultsCommand(id string, printed int) string {
 	}
 	if p.csv {
 		more = append(more, "--csv")
+		more = append(more, p.tableSwitches()...)
 	} else if p.retries {
 		more = append(more, "--retries")
 	}

@@ -137,6 +137,7 @@ func (s *session) brokeOff(ctx context.Context, b *api.Batch, cause error) error
 		s.cancel(ctx, b.ID) // nobody else would
 	}
 	// The command that continues lists all failures, but can't know what this one has missed.
+	s.warnOfTable()
 	s.report.sayMissing()
 	s.report.refused.summarize(s.screen)
 	if running := cmp.Or(s.awaited, b); !running.Finished() {

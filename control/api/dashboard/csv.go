@@ -40,7 +40,10 @@ func downloadCSV(t *request) error {
 			Detail: b.OutdatedBecause + "; to get the table anyway, use the page of batch " + b.ID}
 	}
 	file := &csvFile{forwarder{ResponseWriter: t.w, visit: &visit{t.d, t.w, t.r}}, cmp.Or(b.Name, b.ID) + ".csv"}
-	err := writeCSV(t.r.Context(), file, t.v, b)
+	asked := t.r.URL.Query()
+	options := resultcsv.Options{Exact: asked.Get("exact-cells") == "on", Reasons: asked.Get("reasons") == "on",
+		BOM: asked.Get("bom") == "on"}
+	err := writeCSV(t.r.Context(), file, &csvRows{caller: t.v, batch: b, options: options})
 	if err != nil && file.begun {
 		t.d.Log.WarnContext(t.r.Context(), "the download of a batch's table was interrupted", "batch", b.ID, "err", err)
 		panic(http.ErrAbortHandler) // a regular end would make the browser keep a part of the table as the whole
@@ -65,18 +68,20 @@ func (f *csvFile) Write(p []byte) (int, error) {
 
 // csvRows makes the rows of a finished batch.
 type csvRows struct {
-	caller Caller
-	batch  *api.Batch
-	table  *resultcsv.Table // nil until the first result
+	caller  Caller
+	batch   *api.Batch
+	options resultcsv.Options
+	table   *resultcsv.Table // nil until the first result
 }
 
 // writeCSV writes the table of a finished batch in the order of its input.
-func writeCSV(ctx context.Context, w io.Writer, caller Caller, b *api.Batch) error {
+func writeCSV(ctx context.Context, w io.Writer, source *csvRows) error {
+	b := source.batch
 	if b.Counts.Items == 0 {
-		_, err := w.Write(resultcsv.New(b, nil, nil).Header())
+		_, err := w.Write(resultcsv.New(b, nil, source.options).Header())
 		return err
 	}
-	out, source := bufio.NewWriterSize(w, 64<<10), &csvRows{caller: caller, batch: b}
+	out := bufio.NewWriterSize(w, 64<<10)
 	for first, most := 0, api.MaxBatchResults; first < b.Counts.Items; {
 		rows, err := source.read(ctx, first, min(most, b.Counts.Items-first))
 		if err != nil {
@@ -137,9 +142,17 @@ func (c *csvRows) row(ctx context.Context, r *api.BatchResult) ([]byte, error) {
 		}
 		stdout.Write(tail)
 	}
-	if c.table == nil {
-		c.table = resultcsv.New(c.batch, r, nil)
+	var stderr bytes.Buffer
+	if c.options.Reasons && !r.Succeeded() && r.Stderr != nil {
+		stream := streamReader{c.caller, "/v2/tasks/" + r.Task + "/output?stream=stderr", r.Stderr}
+		err := stream.copy(ctx, &stderr, max(0, r.Stderr.Bytes-resultcsv.ReasonBytes), r.Stderr.Bytes)
+		if err != nil && !errors.Is(err, &api.Problem{Code: api.CodeOutputLost}) {
+			return nil, err
+		}
 	}
-	row, _ := c.table.Row(r, stdout.Bytes())
+	if c.table == nil {
+		c.table = resultcsv.New(c.batch, r, c.options)
+	}
+	row, _ := c.table.Row(r, stdout.Bytes(), stderr.Bytes())
 	return row, nil
 }

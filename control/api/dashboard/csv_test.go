@@ -64,3 +64,16 @@ func TestADownloadThatBreaksOffDoesNotLookComplete(t *testing.T) {
 		t.Errorf("the download ended regularly after %d bytes", n)
 	}
 }
+
+func TestADownloadHasTheOptionsOfEcsctl(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	b := w.Batch(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1)))
+	attempt := w.Agent.Start(w.Item(b, 0).ID)
+	w.Print(attempt.Task, api.Stdout, "@nasa", true)
+	w.Print(attempt.Task, api.Stderr, strings.Repeat("\n", 20_000)+"refused\n", true)
+	w.Finish(attempt, apitest.Exited(1))
+	got := w.SignedIn("alice").Get("/ui/batches/" + b.ID + "/results.csv?exact-cells=on&reasons=on&bom=on").Body
+	if want := "\ufeffinput,outcome,exit_code,stdout,reason\n0,exited,1,\"@nasa\",refused\n"; string(got) != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
