@@ -85,7 +85,7 @@ type Config struct {
 	// container engine's disks and for the disk that holds JournalDir.
 	Disk *disk.Manager
 	// OutputAge is the longest time that the output of a finished task is kept, even if the task asks for a longer
-	// retention. The default is spool.MaxAge.
+	// retention. The default is task.MaxRunRetention.
 	OutputAge time.Duration
 	// OpenStore returns the object store for task results, at the URL that the leader has named. It must not wait for
 	// the network. If OpenStore is nil, this node keeps all results itself.
@@ -169,7 +169,7 @@ type Agent struct {
 
 // New makes an Agent. Run starts it.
 func New(cfg Config) *Agent {
-	cfg.OutputAge = cmp.Or(cfg.OutputAge, spool.MaxAge)
+	cfg.OutputAge = cmp.Or(cfg.OutputAge, task.MaxRunRetention)
 	cfg.Grace = cmp.Or(cfg.Grace, DefaultGrace)
 	cfg.HandOver = cmp.Or(cfg.HandOver, DefaultHandOver)
 	if cfg.Removals <= 0 {

@@ -170,6 +170,12 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
+// Measure reports the node's gauges; see telemetry.Source.
+func (s *Server) Measure(set func(name string, value float64, labels ...string)) {
+	s.Health.Measure(set)
+	s.schedules.Measure(set)
+}
+
 // answerMemory limits the output in the answers that are being sent to one owner, in bytes. Requests beyond it get status 503.
 const answerMemory = 64 << 20
 

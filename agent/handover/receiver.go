@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -246,6 +247,7 @@ func (t *Receiver) receive(ctx context.Context, from *source, m *ecsv1.Take) err
 	if err != nil || taking == nil {
 		return err
 	}
+	taking.KeepFor(cmp.Or(time.Duration(m.GetRetention()), task.MaxRetention))
 	client, err := from.client(t.dial, m.GetAddr())
 	if err != nil {
 		taking.Drop()

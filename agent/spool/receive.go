@@ -92,6 +92,9 @@ func (s *Spool) Receive(tok task.AttemptID, owner string, finished time.Time, st
 	return t, nil
 }
 
+// KeepFor is like Entry.KeepFor. Call it before Keep.
+func (t *Transfer) KeepFor(retention time.Duration) { t.record.keep = retention + reportedWithin }
+
 // releaseDamaged drops an attempt's finished output if some of it is known to be damaged.
 func (s *Spool) releaseDamaged(tok task.AttemptID) {
 	s.mu.Lock()

@@ -226,8 +226,7 @@ func (s *Spool) unreserve(r *record, n int64) {
 	}
 }
 
-// MaxAge is how long output is kept at most: no task's record is kept longer, and without
-// it nobody can ask for the output.
+// MaxAge is how long output is kept without a call of KeepFor.
 const MaxAge = 7 * 24 * time.Hour
 
 // reportedWithin is how long a result may take to reach the leader. The task's record counts

@@ -115,7 +115,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if err != nil {
 		return err
 	}
-	measured.Observe(server.Health.Measure)
+	measured.Observe(server.Measure)
 	measured.Observe(measure.Node(version.String(), func() []string { return []string{o.DataDir} }))
 	// These goroutines return only when their context ends, so their errors say nothing.
 	var upkeep sync.WaitGroup

@@ -138,7 +138,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 		batchRoutes,
 		&batches.Schedules{Env: env, Batches: batchRoutes},
 		&webhooks.Resource{Env: env, Backend: s.Webhooks},
-		&overview.Resource{Env: env, Cluster: s.Cluster, History: s.History},
+		&overview.Resource{Env: env, Cluster: s.Cluster, History: s.History, Schedules: s.Schedules},
 		&usage.Resource{Env: env},
 		&logs.Resource{Env: env, Logs: s.Logs, Callers: gate.Callers},
 		&nodes.Resource{Env: env, Roster: s.Roster, Agents: s.Agents, Cluster: s.Cluster, History: s.History},

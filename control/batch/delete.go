@@ -33,6 +33,7 @@ func (s *Service) Expire(ctx context.Context) error {
 }
 
 // expired returns the batches to delete. A batch and its retries make up one result, so they expire together.
+// The newest run of a schedule outlasts its retention, until the next run has finished.
 func expired(sn *state.Snapshot, now time.Time) []*state.Batch {
 	all, firstOf, inUse := bySeq(sn), make(map[task.ID]task.ID), make(map[task.ID]bool)
 	for _, b := range all {
@@ -40,7 +41,11 @@ func expired(sn *state.Snapshot, now time.Time) []*state.Batch {
 		if !b.Uploading() {
 			firstOf[b.ID()] = cmp.Or(firstOf[b.RetryOf], b.ID())
 		}
-		if at, limited := b.Deadline(); !limited || now.Before(at) {
+		at, limited := b.Deadline()
+		if b.Finished() && sn.IsNewestRun(b) {
+			at = b.FinishedAt.Add(task.MaxRunRetention)
+		}
+		if !limited || now.Before(at) {
 			inUse[firstOf[b.ID()]] = true
 		}
 	}

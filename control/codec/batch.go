@@ -198,6 +198,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 	v.Rate, v.Halt, v.Halted = b.Rate, renderHalt(b.Halt), b.Halted
 	v.Paused = b.AwaitsResume()
 	v.Name, v.Columns, v.Scheduled = b.Name, b.Columns, b.InputOf != ""
+	v.CatchUpAt = b.CatchUpAt
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished

@@ -51,6 +51,7 @@ func RenderSchedule(input *state.Batch) api.Schedule {
 // RenderRun returns a run of a schedule as the API shows it. b is the run's batch, and is needed only while that is unfinished.
 func RenderRun(r state.Run, b *state.Batch) api.ScheduleRun {
 	v := api.ScheduleRun{DueAt: r.DueAt, Until: r.Until, Manual: r.Manual, State: api.RunFailed, Reason: r.Reason, Batch: string(r.Batch)}
+	v.Fixed = r.Fixed
 	switch {
 	case r.Ends != nil:
 		if v.Counts = renderEnds(r.Ends); v.Counts.Succeeded == v.Counts.Items {

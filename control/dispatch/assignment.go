@@ -54,7 +54,7 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		return nil, &task.Result{Outcome: task.Interrupted, Blame: task.BlameNode, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
 	if t.Batch != "" { // nobody knows yet when the batch ends, so the agent is told later to delete the output
-		sent.Spec.Retention = task.MaxRetention
+		sent.Spec.Retention = outputRetention(sn, t, time.Now())
 	}
 	a.Spec = wire.FromSpec(sent.Spec)
 	if folder, ok := s.cfg.Objects.Folder(t.ID); ok {

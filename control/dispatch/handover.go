@@ -234,6 +234,7 @@ func (h *handover) findOutputs() (found bool) {
 		if h.seen[p.attemptID] || p.size == 0 {
 			continue
 		}
+		p.take.Retention = int64(outputRetention(sn, t, t.FinishedAt))
 		h.seen[p.attemptID], found = true, true
 		h.register(p)
 		h.enqueue(p)

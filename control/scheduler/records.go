@@ -69,12 +69,18 @@ func (rs *records) surplus(limit int64, measure func(state.Records) int64) (old 
 		limit, owners = limit-measure(owners[last]), owners[:last]
 	}
 	for _, r := range owners {
-		beyond := measure(r) - limit/int64(len(owners))
+		share := limit / int64(len(owners))
+		beyond := measure(r) - share
+		forRuns := share / 2 // the newest runs of schedules stay as long as they fit into this
 		for t := range rs.sn.Oldest(r) {
 			if rs.spared && rs.sn.Batch(t.Batch) != nil {
 				continue
 			}
 			size := measure(state.Records{Count: 1, Bytes: state.Size(t)})
+			if size <= forRuns && rs.sn.IsNewestRun(rs.sn.Batch(t.Batch)) {
+				forRuns -= size
+				continue
+			}
 			old, beyond, excess = append(old, t.ID), beyond-size, excess-size
 			if excess <= 0 || len(old) == maxReaped {
 				return old

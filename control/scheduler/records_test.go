@@ -9,6 +9,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/test/fake/schedules"
 )
 
 // Owners finish different numbers of small or large tasks.
@@ -42,5 +43,16 @@ func TestNoOwnerWithinItsShareLosesARecord(t *testing.T) {
 				t.Errorf("seed %d: the owner with %+v has lost a record that it should keep", seed, had)
 			}
 		}
+	}
+}
+
+func TestTheNewestRunOfAScheduleKeepsItsRecords(t *testing.T) {
+	s := schedules.New(t)
+	s.Monthly("a")
+	run := s.Cancel(s.Start("a"))
+	other := s.Cancel(s.Batch(state.Batch{Items: 10}))
+	old := recordsOf(s.Snapshot(), true, 10).surplus(10, func(r state.Records) int64 { return int64(r.Count) })
+	if len(old) != 2 || !strings.HasPrefix(string(old[0]), string(other)) {
+		t.Errorf("got %v, want two items of %s and none of %s", old, other, run)
 	}
 }

@@ -177,7 +177,8 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	if err != nil {
 		return Outcome{Err: err}
 	}
-	c.batches.supersede(b)
+	b.CatchUpAt = asked.CatchUpAt
+	c.supersede(b)
 	c.batches.put(b)
 	for _, id := range displaced { // only now, because b may need an input that would go with one of them
 		c.removeBatch(id)

@@ -23,6 +23,7 @@ var ErrNoSchedule = &task.Error{Code: task.CodeNotFound, Message: "there is no s
 type ChangeSchedule struct {
 	Owner, Name    string
 	Remove, Paused bool
+	MissedAt       time.Time // as in Batch; it counts only with Remove
 }
 
 func (cmd ChangeSchedule) apply(c *change) Outcome {
@@ -31,6 +32,7 @@ func (cmd ChangeSchedule) apply(c *change) Outcome {
 		return Outcome{Existed: true}
 	case cmd.Remove:
 		c.schedules.byName.Remove(s)
+		c.noteMissed(s, cmd.MissedAt)
 		c.releaseInput(s.Input.ID())
 		c.stopUploads(s, c.nextSeq())
 	default:
@@ -89,10 +91,15 @@ func (c *change) replaceTemplate(s Schedule, template *task.Task) {
 type SettleRun struct {
 	Owner, Name string
 	Revision    uint64 // of the schedule that the proposer saw
-	// Run has DueAt, and perhaps Until, Manual, Reason and Refused. Without DueAt, the command only ends DueTimes.Uncertain.
+	// Run has DueAt, and perhaps Until, Manual, Reason and Refused. Without DueAt, the command settles no due time,
+	// but it ends DueTimes.Uncertain.
 	Run Run
 	// OvertakenBy is set if the due times were missed. It is the next due time, which has passed too.
 	OvertakenBy time.Time
+	// CatchUp means that a manual run is for the earlier time Run.DueAt.
+	CatchUp bool
+	// RewindTo is the proposer's time if the schedule is StoredAhead of it.
+	RewindTo time.Time
 	// Template and Quota are those of the run's batch. Template is nil if Run has a Reason.
 	Template *task.Task
 	Quota    int
@@ -111,6 +118,9 @@ func (cmd SettleRun) apply(c *change) Outcome {
 		return refuse(task.CodeBusy, "the schedule has just changed; try again")
 	}
 	s, r := *old, cmd.Run
+	if !cmd.RewindTo.IsZero() && s.StoredAhead(cmd.RewindTo) {
+		s.DueTimes = DueTimes{Through: cmd.RewindTo}
+	}
 	if !r.Manual {
 		if !r.DueAt.IsZero() && !s.settle(r, cmd.OvertakenBy) {
 			return refuse(task.CodeStale, "the due time has been settled before")
@@ -121,7 +131,11 @@ func (cmd SettleRun) apply(c *change) Outcome {
 		if err := c.startRun(&s, &r, cmd); err != nil && r.Manual {
 			return Outcome{Err: err}
 		}
-		c.recordRun(&s, r)
+		if cmd.CatchUp {
+			c.recordCatchUp(&s, r)
+		} else {
+			c.recordRun(&s, r)
+		}
 	}
 	c.schedules.byName.Insert(&s)
 	return Outcome{}
@@ -142,10 +156,18 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 		r.Reason = ReasonCopy
 	}
 	if r.Reason != "" {
-		return &task.Error{Code: task.CodeStale, Message: "the run did not start, because " + r.Reason}
+		message := "the run did not start, because " + r.Reason
+		if r.Reason != ReasonCopy && unfinished != nil {
+			message = fmt.Sprintf("the batch %s of %s is still running: wait for it, cancel it with "+
+				"`ecsctl batch cancel %[1]s`, or store the schedule with --overlap", unfinished.ID(), s.Name)
+		}
+		return &task.Error{Code: task.CodeStale, Message: message}
 	}
 	asked := *s.Input
 	asked.Template, asked.Quota, asked.Name, asked.Timing = cmd.Template, cmd.Quota, s.Name, nil
+	if cmd.CatchUp {
+		asked.CatchUpAt = r.DueAt
+	}
 	if s.Input.Template.StoredFiles != nil {
 		asked.SharedFilesOf = s.Input.ID()
 	}
@@ -191,14 +213,45 @@ func (c *change) recordRun(s *Schedule, r Run) {
 	s.Runs = slices.Concat([]Run{r}, earlier[:min(len(earlier), keptRuns-1)])
 }
 
-// noteEndOfRun keeps the counts of a batch that has just finished in the schedule that started it.
+// recordCatchUp adds a run for an earlier time behind the records of later times.
+func (c *change) recordCatchUp(s *Schedule, r Run) {
+	r.Seq = c.nextSeq()
+	i := 0
+	for i < len(s.Runs) && s.Runs[i].Last().Truncate(time.Second).After(r.DueAt) {
+		i++
+	}
+	all := slices.Concat(s.Runs[:i], []Run{r}, s.Runs[i:])
+	s.Runs = all[:min(len(all), keptRuns)]
+}
+
+// noteEndOfRun keeps the outcome of a run or a retry that has just finished in the schedule that started the run.
 func (c *change) noteEndOfRun(b *Batch) {
 	s := *cmp.Or(c.schedules.current().Find(b.Template.Owner, b.Name), &Schedule{})
-	if i := slices.IndexFunc(s.Runs, func(r Run) bool { return r.Batch == b.ID() }); i >= 0 {
-		s.Runs = slices.Clone(s.Runs)
-		s.Runs[i].Ends = itemEnds(b)
-		c.schedules.byName.Insert(&s)
+	batches := lineage(c.batches.byID, b)
+	run := batches[len(batches)-1]
+	i := slices.IndexFunc(s.Runs, func(r Run) bool { return r.Batch == run.ID() })
+	if i < 0 {
+		return
 	}
+	s.Runs = slices.Clone(s.Runs)
+	if run == b {
+		s.Runs[i].Ends = itemEnds(b)
+	} else if c.logVersion >= LogVersionCatchUps && allSucceeded(batches) {
+		s.Runs[i].Fixed = true
+	}
+	c.schedules.byName.Insert(&s)
+}
+
+// allSucceeded reports whether each retry in a lineage has repeated all unsuccessful items, and the last one has none.
+func allSucceeded(lineage []*Batch) bool {
+	repeated := 0
+	for _, b := range lineage {
+		if b.Succeeded+repeated < b.Items {
+			return false
+		}
+		repeated = b.Items
+	}
+	return true
 }
 
 // recoverSchedules marks the progress of all schedules as uncertain.

@@ -44,6 +44,10 @@ type Batch struct {
 	InputOf task.ID
 	// SharedFilesOf is the input whose Template.StoredFiles a run and its retries read, instead of having a copy.
 	SharedFilesOf task.ID
+	// CatchUpAt is the earlier time for which somebody has started a run of a schedule. Retries of the run have it too.
+	CatchUpAt time.Time
+	// MissedAt is the last due time that a removed schedule of this name had not started.
+	MissedAt time.Time
 
 	// OriginalItems is how many items the first of a series of retried batches had. It is 0 before LogVersionWholeBatches.
 	OriginalItems int

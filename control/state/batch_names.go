@@ -1,10 +1,14 @@
 package state
 
 import (
+	"cmp"
 	"iter"
+	"maps"
 	"slices"
+	"time"
 
 	"ecs/control/state/tree"
+	"ecs/internal/task"
 )
 
 // BatchesNamed iterates over an owner's runs of a name and over their retries, by ID.
@@ -24,17 +28,79 @@ func batchesNamed(in tree.Reader[*Batch], owner, name string) iter.Seq[*Batch] {
 
 // supersede marks the earlier runs with the name of a new batch. The mark keeps the name from falling back to
 // old results when the new run is deleted before them. A retry belongs to the run that it repeats.
-func (x *batchChange) supersede(b *Batch) {
+func (c *change) supersede(b *Batch) {
 	switch {
 	case b.Name == "":
 	case b.RetryOf != "":
-		of := x.get(b.RetryOf)
+		of := c.batches.get(b.RetryOf)
 		b.Superseded = of == nil || of.Superseded
+		if of != nil {
+			b.CatchUpAt = of.CatchUpAt
+		}
+	case !b.CatchUpAt.IsZero() && c.hasLaterRun(b):
+		b.Superseded = true
 	default:
-		for _, earlier := range slices.Collect(batchesNamed(x.byID, b.Template.Owner, b.Name)) {
-			if !earlier.Superseded {
-				x.change(earlier.ID()).Superseded = true
+		for _, earlier := range slices.Collect(batchesNamed(c.batches.byID, b.Template.Owner, b.Name)) {
+			if earlier.Superseded {
+				continue
+			}
+			c.batches.change(earlier.ID()).Superseded = true
+			if !b.CatchUpAt.IsZero() { // it may be for an earlier time than the one that was missed
+				b.MissedAt = later(b.MissedAt, earlier.MissedAt)
 			}
 		}
+	}
+}
+
+// hasLaterRun reports whether a schedule with the name of a catch-up has started a run for a later time.
+func (c *change) hasLaterRun(catchUp *Batch) bool {
+	owner := catchUp.Template.Owner
+	started := make(map[task.ID]time.Time)
+	for b := range batchesNamed(c.batches.byID, owner, catchUp.Name) {
+		if b.InputOf != "" && !b.Superseded { // it may be of a removed schedule, whose records are gone
+			started[b.ID()] = cmp.Or(b.CatchUpAt, b.Template.SubmittedAt.Truncate(time.Minute))
+		}
+	}
+	for _, r := range cmp.Or(c.schedules.current().Find(owner, catchUp.Name), &Schedule{}).Runs {
+		if r.Batch != "" {
+			started[r.Batch] = r.DueAt.Truncate(time.Second)
+		}
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(started)), catchUp.CatchUpAt.Before)
+}
+
+// noteMissed keeps the results of a name outdated after its schedule is gone.
+func (c *change) noteMissed(s *Schedule, due time.Time) {
+	for _, b := range slices.Collect(batchesNamed(c.batches.byID, s.Owner, s.Name)) {
+		if !b.Superseded && due.After(b.MissedAt) {
+			c.batches.change(b.ID()).MissedAt = due
+		}
+	}
+}
+
+// IsNewestRun reports whether a batch is the newest finished run of a schedule, or a retry of that. b may be nil.
+func (sn *Snapshot) IsNewestRun(b *Batch) bool { return sn.schedules.isNewestRun(sn.batches, b) }
+
+func (x Schedules) isNewestRun(in tree.Reader[*Batch], b *Batch) bool {
+	if b == nil || b.Name == "" {
+		return false
+	}
+	for _, r := range cmp.Or(x.Find(b.Template.Owner, b.Name), &Schedule{}).Runs {
+		if r.Ends != nil {
+			return slices.ContainsFunc(lineage(in, b), func(b *Batch) bool { return b.ID() == r.Batch })
+		}
+	}
+	return false
+}
+
+// lineage returns a batch, followed by the batches that it repeats directly or through other retries.
+func lineage(in tree.Reader[*Batch], b *Batch) []*Batch {
+	all := []*Batch{b}
+	for {
+		of, _ := in.Get([]byte(b.RetryOf))
+		if of == nil || of.Template.Seq >= b.Template.Seq { // the comparison ends the loop if an ID was used again
+			return all
+		}
+		all, b = append(all, of), of
 	}
 }

@@ -52,6 +52,26 @@ func sortForRemoval(finished []*Batch) {
 	slices.SortStableFunc(finished, func(a, b *Batch) int { return spare[b] - spare[a] })
 }
 
+// newestRunsLast moves the newest runs of schedules to the end of a list that is sorted for removal. It moves at most
+// half of an owner's memory, because thousands of schedules would otherwise displace every other batch at once.
+func (c *change) newestRunsLast(finished []*Batch) []*Batch {
+	var others, runs []*Batch
+	moved := make(map[string]int64)
+	for _, b := range slices.Backward(finished) {
+		owner := b.Template.Owner
+		fits := moved[owner]+b.Bytes() <= MaxOwnBatchBytes/2
+		if fits && c.schedules.current().isNewestRun(c.batches.byID, b) {
+			moved[owner] += b.Bytes()
+			runs = append(runs, b)
+		} else {
+			others = append(others, b)
+		}
+	}
+	all := slices.Concat(runs, others)
+	slices.Reverse(all)
+	return all
+}
+
 // findRoomForBatch returns the finished batches that must go for a new one, in the order of sortForRemoval. It takes those
 // of another owner only while that one has more than the new batch's owner would have. If that is not enough,
 // it returns the refusal.
@@ -81,6 +101,9 @@ func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
 		finished = slices.DeleteFunc(finished, func(old *Batch) bool { return old.Template.Owner != owner || used[owner] <= MaxOwnBatchBytes })
 	}
 	sortForRemoval(finished)
+	if c.logVersion >= LogVersionCatchUps {
+		finished = c.newestRunsLast(finished)
+	}
 	free := func(may func(of string) bool) {
 		finished = slices.DeleteFunc(finished, func(old *Batch) bool {
 			of := old.Template.Owner

@@ -83,8 +83,8 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 		Paused: b.Paused,
 		Halted: b.Halted, CancelledAfterHalt: b.CancelledAfterHalt, OriginalItems: uint32(b.OriginalItems),
 		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns, Timing: fromTiming(b.Timing), InputOf: string(b.InputOf),
-		SharedFilesOf: string(b.SharedFilesOf),
-		RetryOf:       string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
+		SharedFilesOf: string(b.SharedFilesOf), CatchUpAt: wire.FromTime(b.CatchUpAt), MissedAt: wire.FromTime(b.MissedAt),
+		RetryOf: string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
 		Started: uint32(b.Started), StopAs: string(b.StopAs), StopReason: b.StopReason, FinishedAt: wire.FromTime(b.FinishedAt)}
 }
 
@@ -98,6 +98,7 @@ func toBatch(m *ecsv1.Batch) *Batch {
 		Halted: m.GetHalted(), CancelledAfterHalt: m.GetCancelledAfterHalt(), OriginalItems: int(m.GetOriginalItems()),
 		ItemFilesOf: task.ID(m.GetItemFilesOf()), Name: m.GetName(), Superseded: m.GetSuperseded(), Columns: m.GetColumns(),
 		Timing: toTiming(m.GetTiming()), InputOf: task.ID(m.GetInputOf()), SharedFilesOf: task.ID(m.GetSharedFilesOf()),
+		CatchUpAt: wire.ToTime(m.GetCatchUpAt()), MissedAt: wire.ToTime(m.GetMissedAt()),
 		RetryOf: task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
 		Started: int(m.GetStarted()), StopAs: task.Outcome(m.GetStopAs()), StopReason: m.GetStopReason(), FinishedAt: wire.ToTime(m.GetFinishedAt())}
 }

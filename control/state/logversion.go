@@ -131,6 +131,10 @@ const LogVersionHoles = 10
 // role read, and with access.Key.Stopped, access.Token.Proof and Backups.Pending.
 const LogVersionKeyLifetimes = 10
 
+// LogVersionCatchUps is the first log version with Batch.CatchUpAt, Batch.MissedAt, Run.Fixed, Timing.LateLast and
+// SettleRun.RewindTo, and in which the newest runs of schedules are the last batches to be displaced.
+const LogVersionCatchUps = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

@@ -98,6 +98,7 @@ func writeReplay(t *testing.T, name string) string {
 	addSchedules(m.w)
 	adopted := m.w.sn().Schedules().Find("ann", "a")
 	m.w.must(state.AdoptSchedule{Owner: "ann", Name: "a", Input: adopted.Input.ID(), Key: "mate"})
+	addCatchUps(m.w)
 	addKeyLifetimes(m.w)
 	addRevokedLinks(m.w, m.w.submit("linked", func(t *task.Task) { t.Owner = "linker" }).ID)
 	var log bytes.Buffer

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"ecs/control/state/tree"
@@ -16,6 +17,9 @@ type Timing struct {
 	Name           string
 	Cron, TimeZone string
 	Overlap        bool // a run may start while a batch of this name is unfinished
+	// LateFirst and LateLast are the first and the last due time of the schedule that this one replaces which had passed
+	// without being settled when the request arrived. They are zero if there was none.
+	LateFirst, LateLast time.Time
 }
 
 // SameTimes reports whether both have the same due times.
@@ -32,7 +36,7 @@ type Schedule struct {
 	// Revision rises whenever Input or DueTimes changes, so that a decision about an earlier state has no effect.
 	Revision uint64
 	DueTimes
-	Runs       []Run  // the last keptRuns, newest first
+	Runs       []Run  // the last keptRuns, the latest due time first
 	StartedSeq uint64 // the Seq of the newest batch that the schedule has started
 }
 
@@ -59,6 +63,25 @@ func (p DueTimes) Position(now time.Time) time.Time {
 		return p.GapAfter
 	}
 	return p.Through
+}
+
+// restart makes other times count from now on. The time since Through becomes a gap, in case the clock is ahead. Of two
+// gaps, the longer one is more likely to be a jump of the clock.
+func (p *DueTimes) restart(now time.Time) {
+	switch {
+	case p.GapBefore.Sub(now) > leastGap: // the clock has returned
+		p.GapAfter = later(p.GapAfter, now)
+	case now.Sub(p.Through) > max(leastGap, p.GapBefore.Sub(p.GapAfter)):
+		p.GapAfter, p.GapBefore = p.Through, now
+	}
+	p.Through = later(p.Through, now)
+}
+
+// StoredAhead reports whether the schedule was stored while the clock was far ahead of now. It has not started a due
+// time yet, so none can start twice if it begins again from now.
+func (s *Schedule) StoredAhead(now time.Time) bool {
+	startedOnTime := func(r Run) bool { return r.Batch != "" && !r.Manual }
+	return s.Position(now).Sub(now) > leastGap && !slices.ContainsFunc(s.Runs, startedOnTime)
 }
 
 // settle marks the due times of a run as settled. It returns false if one of them may have started before.
@@ -89,6 +112,7 @@ type Run struct {
 
 	Batch task.ID   // empty if the run did not start
 	Ends  *ItemEnds // set when Batch has finished
+	Fixed bool      // retries have made up for all items that had not succeeded
 
 	Reason  string // why it did not start, for people
 	Refused bool   // the cluster has refused its batch; otherwise a run without a batch was skipped
@@ -133,12 +157,15 @@ func (x Schedules) Owners() iter.Seq[string] {
 // a Run, it can change only with the log version.
 const ReasonCopy = "this cluster is a restored copy, which runs no schedules"
 
+// ReasonPaused says why a paused schedule has skipped a run.
+const ReasonPaused = "the schedule was paused"
+
 // WhySkip returns why the schedule's own settings keep a run from starting, or "". unfinished is an unfinished batch
 // with the schedule's name, or nil.
 func (s *Schedule) WhySkip(manual bool, unfinished *Batch) string {
 	switch {
 	case s.Paused && !manual:
-		return "the schedule was paused"
+		return ReasonPaused
 	case unfinished != nil && !s.Input.Timing.Overlap && unfinished.AwaitsResume():
 		return fmt.Sprintf("the earlier batch %s was paused, and had not been resumed or cancelled", unfinished.ID())
 	case unfinished != nil && !s.Input.Timing.Overlap:

@@ -137,7 +137,12 @@ func (c *change) adoptInput(b *Batch) Outcome {
 		defer c.releaseInput(old.Input.ID())
 	}
 	// With the same times, a run that is due at this moment still starts. Other times count only from now on.
-	if old == nil || !old.Input.Timing.SameTimes(b.Timing) {
+	switch {
+	case old != nil && old.Input.Timing.SameTimes(b.Timing):
+	case old != nil && c.logVersion >= LogVersionCatchUps:
+		c.recordLateRun(&s, b.Timing)
+		s.restart(c.now)
+	default:
 		s.Through, s.GapAfter = later(s.Through, c.now), later(s.GapAfter, c.now)
 	}
 	if s.StartedSeq == 0 && s.Position(c.now).Sub(c.now) > leastGap { // it was stored while the clock was wrong
@@ -147,6 +152,20 @@ func (c *change) adoptInput(b *Batch) Outcome {
 	s.Input, s.Revision = b, c.nextSeq()
 	c.schedules.byName.Insert(&s)
 	return Outcome{}
+}
+
+// recordLateRun records the due times that a schedule has not started when it gets other times. They would otherwise
+// vanish without a trace.
+func (c *change) recordLateRun(s *Schedule, next *Timing) {
+	settled := s.Position(c.now)
+	if !next.LateLast.After(settled) {
+		return
+	}
+	r := Run{DueAt: next.LateLast, Reason: "the schedule got other times before the run could start"}
+	if next.LateFirst.After(settled) && next.LateFirst.Before(next.LateLast) {
+		r.DueAt, r.Until = next.LateFirst, next.LateLast
+	}
+	c.recordRun(s, r)
 }
 
 // stopUploads ends the incomplete inputs of a schedule that began before a Seq, which would otherwise undo a newer change.

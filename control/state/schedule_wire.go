@@ -12,20 +12,23 @@ import (
 func scheduleToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case ChangeSchedule:
-		m.Kind = &ecsv1.Command_ChangeSchedule{ChangeSchedule: &ecsv1.ChangeSchedule{Owner: c.Owner, Name: c.Name, Remove: c.Remove, Paused: c.Paused}}
+		m.Kind = &ecsv1.Command_ChangeSchedule{ChangeSchedule: &ecsv1.ChangeSchedule{Owner: c.Owner, Name: c.Name,
+			Remove: c.Remove, Paused: c.Paused, MissedAt: wire.FromTime(c.MissedAt)}}
 	case AdoptSchedule:
 		m.Kind = &ecsv1.Command_AdoptSchedule{AdoptSchedule: &ecsv1.AdoptSchedule{Owner: c.Owner, Name: c.Name,
 			Input: string(c.Input), Key: c.Key, Webhook: c.Webhook}}
 	case SettleRun:
 		m.Kind = &ecsv1.Command_SettleRun{SettleRun: &ecsv1.SettleRun{Owner: c.Owner, Name: c.Name, Revision: c.Revision, Run: fromRun(c.Run),
-			OvertakenBy: wire.FromTime(c.OvertakenBy), Template: wire.FromTask(c.Template), Quota: int64(c.Quota)}}
+			OvertakenBy: wire.FromTime(c.OvertakenBy), Template: wire.FromTask(c.Template), Quota: int64(c.Quota),
+			CatchUp: c.CatchUp, RewindTo: wire.FromTime(c.RewindTo)}}
 	}
 }
 
 // scheduleFromWire is the inverse of scheduleToWire. It returns nil for other commands.
 func scheduleFromWire(m *ecsv1.Command) Command {
 	if c := m.GetChangeSchedule(); c != nil {
-		return ChangeSchedule{Owner: c.GetOwner(), Name: c.GetName(), Remove: c.GetRemove(), Paused: c.GetPaused()}
+		return ChangeSchedule{Owner: c.GetOwner(), Name: c.GetName(), Remove: c.GetRemove(), Paused: c.GetPaused(),
+			MissedAt: wire.ToTime(c.GetMissedAt())}
 	}
 	if c := m.GetAdoptSchedule(); c != nil {
 		return AdoptSchedule{Owner: c.GetOwner(), Name: c.GetName(), Input: task.ID(c.GetInput()), Key: c.GetKey(),
@@ -33,7 +36,8 @@ func scheduleFromWire(m *ecsv1.Command) Command {
 	}
 	if c := m.GetSettleRun(); c != nil {
 		return SettleRun{Owner: c.GetOwner(), Name: c.GetName(), Revision: c.GetRevision(), Run: toRun(c.GetRun()),
-			OvertakenBy: wire.ToTime(c.GetOvertakenBy()), Template: wire.ToTask(c.GetTemplate()), Quota: int(c.GetQuota())}
+			OvertakenBy: wire.ToTime(c.GetOvertakenBy()), Template: wire.ToTask(c.GetTemplate()), Quota: int(c.GetQuota()),
+			CatchUp: c.GetCatchUp(), RewindTo: wire.ToTime(c.GetRewindTo())}
 	}
 	return nil
 }
@@ -42,24 +46,27 @@ func fromTiming(t *Timing) *ecsv1.ScheduleTiming {
 	if t == nil {
 		return nil
 	}
-	return &ecsv1.ScheduleTiming{Name: t.Name, Cron: t.Cron, TimeZone: t.TimeZone, Overlap: t.Overlap}
+	return &ecsv1.ScheduleTiming{Name: t.Name, Cron: t.Cron, TimeZone: t.TimeZone, Overlap: t.Overlap,
+		LateFirst: wire.FromTime(t.LateFirst), LateLast: wire.FromTime(t.LateLast)}
 }
 
 func toTiming(m *ecsv1.ScheduleTiming) *Timing {
 	if m == nil {
 		return nil
 	}
-	return &Timing{Name: m.GetName(), Cron: m.GetCron(), TimeZone: m.GetTimeZone(), Overlap: m.GetOverlap()}
+	return &Timing{Name: m.GetName(), Cron: m.GetCron(), TimeZone: m.GetTimeZone(), Overlap: m.GetOverlap(),
+		LateFirst: wire.ToTime(m.GetLateFirst()), LateLast: wire.ToTime(m.GetLateLast())}
 }
 
 func fromRun(r Run) *ecsv1.ScheduleRun {
 	return &ecsv1.ScheduleRun{DueAt: wire.FromTime(r.DueAt), Until: wire.FromTime(r.Until), Manual: r.Manual, Seq: r.Seq,
-		Batch: string(r.Batch), Ends: fromItemEnds(r.Ends), Reason: r.Reason, Refused: r.Refused}
+		Batch: string(r.Batch), Ends: fromItemEnds(r.Ends), Reason: r.Reason, Refused: r.Refused, Fixed: r.Fixed}
 }
 
 func toRun(m *ecsv1.ScheduleRun) Run {
 	return Run{DueAt: wire.ToTime(m.GetDueAt()), Until: wire.ToTime(m.GetUntil()), Manual: m.GetManual(), Seq: m.GetSeq(),
-		Batch: task.ID(m.GetBatch()), Ends: toItemEnds(m.GetEnds()), Reason: m.GetReason(), Refused: m.GetRefused()}
+		Batch: task.ID(m.GetBatch()), Ends: toItemEnds(m.GetEnds()), Reason: m.GetReason(), Refused: m.GetRefused(),
+		Fixed: m.GetFixed()}
 }
 
 // write writes the schedules into a snapshot. Their inputs are among the records of batches.

@@ -104,6 +104,15 @@ func Zone(name string) (*time.Location, error) {
 	return nil, fmt.Errorf("%.80q is not a time zone: write a region and a city with their capital letters, as in Europe/Berlin or America/New_York, or UTC", name)
 }
 
+// ParseIn is like Parse, but takes the name of the zone.
+func ParseIn(expression, zoneName string) (*Times, error) {
+	zone, err := Zone(zoneName)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(expression, zone)
+}
+
 // In returns t in the zone.
 func (x *Times) In(t time.Time) time.Time { return t.In(x.zone) }
 

@@ -297,6 +297,7 @@ const (
 	DefaultBackoff       = time.Second
 	DefaultRetention     = 24 * time.Hour
 	MaxRetention         = 7 * 24 * time.Hour
+	MaxRunRetention      = 400 * 24 * time.Hour // for the newest run of a schedule, which may be @yearly
 
 	// An idle task waits most of the time, so it reserves about what it uses then. gVisor has many threads of its own.
 	DefaultIdleMilliCPU = 10

@@ -150,6 +150,13 @@ groups:
         annotations:
           summary: Backups, or records that they need, are missing or damaged in the object store.
           runbook: ops/runbooks/backup.md#a-backup-is-missing-or-damaged
+      - alert: ECSScheduleNeedsAttention
+        expr: min by (cluster, reason) (ecs_schedules_needing_attention) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Schedules that need attention ({{ $labels.reason }}): {{ $value }}.'
+          runbook: ops/runbooks/README.md#a-schedule-needs-attention
       - alert: ECSMixedVersions
         expr: count by (cluster) (count by (cluster, version) (ecs_members)) > 1
         for: 1d

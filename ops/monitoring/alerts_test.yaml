@@ -393,3 +393,29 @@ tests:
       - expr: count(ALERTS{alertname='ECSMixedVersions',alertstate='firing'}) or vector(0)
         eval_time: 30h
         exp_samples: [{value: 0}]
+  - name: ECSScheduleNeedsAttention fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_schedules_needing_attention{instance='a',reason='stopped'}", values: "2x20"}
+      - {series: "ecs_schedules_needing_attention{instance='b',reason='stopped'}", values: "2x20"}
+      - {series: "ecs_schedules_needing_attention{instance='a',reason='failed'}", values: "0x20"}
+    alert_rule_test:
+      - alertname: ECSScheduleNeedsAttention
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, reason: stopped}
+            exp_annotations:
+              summary: 'Schedules that need attention (stopped): 2.'
+              runbook: ops/runbooks/README.md#a-schedule-needs-attention
+  # One node lags behind, a run was late for some minutes, and a schedule is paused.
+  - name: ECSScheduleNeedsAttention healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_schedules_needing_attention{instance='a',reason='failed'}", values: "1x20"}
+      - {series: "ecs_schedules_needing_attention{instance='b',reason='failed'}", values: "0x20"}
+      - {series: "ecs_schedules_needing_attention{instance='a',reason='overdue'}", values: "0x10 1x9"}
+      - {series: "ecs_schedules_paused{instance='a'}", values: "1x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSScheduleNeedsAttention',alertstate='firing'}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{value: 0}]

@@ -181,6 +181,8 @@ type Batch struct {
 	Columns []string `json:"columns,omitempty"`
 	// Scheduled is true if the schedule called Name has started the batch.
 	Scheduled bool `json:"scheduled,omitempty"`
+	// CatchUpAt is the earlier time for which Client.StartScheduleAt has started the run. Retries of the run have it too.
+	CatchUpAt time.Time `json:"catch_up_at,omitzero"`
 	// OutdatedBecause is set if the batch was found by its name, and the schedule of that name has not started a run
 	// that was due after the batch had finished. The batch's results are then older than the caller expects.
 	OutdatedBecause string `json:"outdated_because,omitempty"`

@@ -1743,6 +1743,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner and the caller lacks the role `operate` (`forbidden`).'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The schedule could not start a run now, and stays as it is (`stale`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -1754,6 +1755,13 @@ paths:
       summary: Start a run now
       description: Starts an additional run of one of the caller's schedules, even if the schedule is paused.
       parameters:
+        - name: at
+          in: query
+          description: |
+            The earlier time that the run is for, which it gets as `ECS_SCHEDULED_AT`. It is in RFC 3339, or lacks the
+            offset and is in the schedule's time zone, or is a date on which the schedule is due once. A run for a later
+            time remains the result of the name.
+          schema: {type: string}
         - $ref: '#/components/parameters/idempotencyKey'
         - $ref: '#/components/parameters/cid'
       responses:
@@ -4376,6 +4384,7 @@ components:
         name: {type: string, description: 'The name with which the batch was submitted. A retry has the name of the batch that it repeats.'}
         columns: {type: array, items: {type: string}, description: 'The `columns` with which the batch was submitted. Lists of batches omit this field.'}
         scheduled: {type: boolean, description: 'The schedule with the batch''s name has started the batch'}
+        catch_up_at: {type: string, format: date-time, description: 'The earlier time for which somebody has started this run of a schedule, or the run that it retries'}
         outdated_because: {type: string, description: 'Says that the results are older than you may expect, because the schedule has not started a run that was due after this batch had finished. The field is set only if you asked for the batch by its name.'}
         waiting_because: {type: string, description: 'Why the next item is waiting. The field is set only while no item is running, or while the batch is paused.'}
         limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns this field.'}
@@ -4593,6 +4602,15 @@ components:
         overlap: {type: boolean, description: 'Runs may overlap'}
         paused: {type: boolean, description: 'The schedule skips its due times until it is resumed'}
         stopped_because: {type: string, description: 'Why the schedule cannot start any run, for example because its key was revoked'}
+        attention:
+          type: object
+          additionalProperties: false
+          description: Why the schedule needs attention. The field is absent if all is well, or if the schedule is paused.
+          required: [reason, cause]
+          properties:
+            reason: {enum: [failed, stopped, overdue], description: 'The newest run has `failed`, the schedule is `stopped` and cannot start any run, or its last due time is `overdue` because it was skipped or has not started within a minute.'}
+            cause: {type: string, description: 'What has happened, for people'}
+            batch: {type: string, description: 'The id of the run whose items have failed'}
         next: {type: array, items: {type: string, format: date-time}, description: 'The next due times. The first is in the past while a run is late. The list is empty while the schedule is paused or stopped.'}
         runs: {type: array, items: {$ref: '#/components/schemas/ScheduleRun'}, description: 'The last runs, the newest first'}
         items: {type: integer, description: 'How many items each run has'}
@@ -4607,10 +4625,11 @@ components:
       additionalProperties: false
       required: [due_at, state]
       properties:
-        due_at: {type: string, format: date-time, description: 'When the run was due, or when somebody started it'}
+        due_at: {type: string, format: date-time, description: 'When the run was due, or the time for which somebody started it'}
         until: {type: string, format: date-time, description: 'If present, the entry stands for all due times from `due_at` to this one, which did not start for the same reason'}
         manual: {type: boolean, description: 'The run was started on request'}
         state: {enum: [running, succeeded, failed, skipped], description: 'A run has `failed` if one of its items did not succeed, or if the cluster refused to start it. A later retry does not change the state.'}
+        fixed: {type: boolean, description: 'Retries have made up for all items that had not succeeded'}
         reason: {type: string, description: 'Why the run did not start'}
         batch: {type: string, description: 'The id of the run''s batch. The field is absent if the run did not start.'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
@@ -4781,6 +4800,20 @@ components:
         running_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: The 6 oldest running tasks.}
         failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 tasks that have failed within the last hour, with the beginning of their output. With `hours`, the list covers that time, and has only one item of each batch.'}
         batches: {type: array, items: {$ref: '#/components/schemas/Batch'}, description: 'Up to 6 batches. Unfinished batches come first, followed by the newest finished batches.'}
+        schedules:
+          type: array
+          description: Up to 20 schedules that need attention, followed by up to 6 paused ones.
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, owner, reason, cause]
+            properties:
+              name: {type: string, description: The name of the schedule.}
+              owner: {type: string, description: The API key or team that the schedule belongs to.}
+              reason: {enum: [failed, stopped, overdue, paused], description: 'As in the `attention` of a `Schedule`, or `paused`.'}
+              cause: {type: string, description: 'What has happened, for people.'}
+              batch: {type: string, description: The id of the run whose items have failed.}
+        schedules_needing_attention: {type: integer, description: How many schedules need attention.}
         cluster:
           type: object
           additionalProperties: false

@@ -33,6 +33,10 @@ type Overview struct {
 	FailedTasks  []Task `json:"failed_tasks"`
 	// Batches are up to 6 batches: the unfinished ones first, and otherwise the newest.
 	Batches []Batch `json:"batches"`
+	// Schedules are up to 20 schedules that need attention, followed by up to 6 paused ones. SchedulesNeedingAttention
+	// counts all of the first kind.
+	Schedules                 []ScheduleNotice `json:"schedules,omitempty"`
+	SchedulesNeedingAttention int              `json:"schedules_needing_attention,omitempty"`
 
 	// Cluster is nil unless the caller has RoleOperate.
 	Cluster *ClusterSummary `json:"cluster,omitempty"`

@@ -40,6 +40,8 @@ type Schedule struct {
 	Paused bool `json:"paused,omitempty"`
 	// StoppedBecause says why the schedule cannot start any run, for example because its key was revoked.
 	StoppedBecause string `json:"stopped_because,omitempty"`
+	// Attention is set if the schedule has failed, is stopped or is overdue, unless it is paused.
+	Attention *ScheduleAttention `json:"attention,omitempty"`
 	// Next has the next five due times, with the offsets of TimeZone. The first is in the past while a run is late.
 	// It is empty while the schedule is paused or stopped.
 	Next []time.Time `json:"next"`
@@ -54,6 +56,28 @@ type Schedule struct {
 	// Warning is as in Batch. Client.AdoptSchedule can return one too.
 	Warning string `json:"warning,omitempty"`
 	Spec    Spec   `json:"spec"`
+}
+
+// The reasons for which a schedule needs attention.
+const (
+	ScheduleFailed  = "failed"  // its newest run was refused, or has items that no retry has made succeed
+	ScheduleStopped = "stopped" // it cannot start any run
+	ScheduleOverdue = "overdue" // its last due time was skipped, or has not started within a minute
+	SchedulePaused  = "paused"  // only in a ScheduleNotice, because a pause needs no attention
+)
+
+// ScheduleAttention says why a schedule needs attention.
+type ScheduleAttention struct {
+	Reason string `json:"reason"`
+	Cause  string `json:"cause"`           // for people
+	Batch  string `json:"batch,omitempty"` // the run whose items have failed
+}
+
+// ScheduleNotice names a schedule that needs attention or is paused.
+type ScheduleNotice struct {
+	Name  string `json:"name"`
+	Owner string `json:"owner"`
+	ScheduleAttention
 }
 
 // The states of a schedule's run.
@@ -75,6 +99,8 @@ type ScheduleRun struct {
 	Batch  string    `json:"batch,omitempty"`  // empty if the run did not start
 	// Counts are those of Batch, without its retries. They remain when the batch is deleted.
 	Counts *BatchCounts `json:"counts,omitempty"`
+	// Fixed is true if retries have made up for all items that had not succeeded.
+	Fixed bool `json:"fixed,omitempty"`
 }
 
 // Last returns the last due time that the entry stands for.
@@ -90,6 +116,9 @@ func (r ScheduleRun) Details() string {
 	text := r.Reason
 	if n := r.Counts; n != nil {
 		text = fmt.Sprintf("%d of %d succeeded", n.Succeeded, n.Items)
+	}
+	if r.Fixed {
+		text += ", and the others in a retry"
 	}
 	if r.Manual {
 		text += " (started on request)"
@@ -155,7 +184,8 @@ func (c *Client) PauseSchedule(ctx context.Context, s ScheduleRef) (*Schedule, e
 	return fetchOrNil[Schedule](ctx, c, s.call(http.MethodPost, "/pause"))
 }
 
-// ResumeSchedule ends the pause of a schedule. The runs that it has skipped do not start.
+// ResumeSchedule ends the pause of a schedule. The runs that it has skipped do not start. It fails, and changes
+// nothing, if the schedule could not start a run now.
 func (c *Client) ResumeSchedule(ctx context.Context, s ScheduleRef) (*Schedule, error) {
 	return fetchOrNil[Schedule](ctx, c, s.call(http.MethodPost, "/resume"))
 }
@@ -163,7 +193,19 @@ func (c *Client) ResumeSchedule(ctx context.Context, s ScheduleRef) (*Schedule, 
 // StartSchedule starts an additional run of one of the caller's schedules now, even if that is paused, and returns the run's
 // batch. key is as for SubmitBatch. If the run would overlap with another, the error is a *Problem with the code CodeStale.
 func (c *Client) StartSchedule(ctx context.Context, name, key string) (*Batch, error) {
+	return c.startSchedule(ctx, name, key, nil)
+}
+
+// StartScheduleAt is like StartSchedule, but the run is for an earlier time, which it gets as ECS_SCHEDULED_AT. at is
+// in RFC 3339, or lacks the offset and is in the schedule's zone, or is a date on which the schedule is due once. A run
+// for a later time remains the result of the name.
+func (c *Client) StartScheduleAt(ctx context.Context, name, at, key string) (*Batch, error) {
+	return c.startSchedule(ctx, name, key, url.Values{"at": {at}})
+}
+
+func (c *Client) startSchedule(ctx context.Context, name, key string, query url.Values) (*Batch, error) {
 	q := ScheduleRef{Name: name}.call(http.MethodPost, "/start")
+	q.query = query
 	q.header = http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
 	return fetchOrNil[Batch](ctx, c, q)
 }

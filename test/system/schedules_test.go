@@ -38,6 +38,10 @@ func TestScheduledRuns(t *testing.T) {
 	check(`store; night; ecsctl batch retry prices`, header+`A7,a.txt,exited,0,"v2 second t2 s p1 "`+"\n")
 	check(`echo sku,file,password >rows.csv; store; night`, header)
 	check(`ecsctl batch show --last || echo none; ecsctl logs --last`, "none\nby hand\n")
+	check(`ecsctl run --name day --schedule '0 3 29 2 *' --time-zone Asia/Tokyo busybox printenv ECS_SCHEDULED_AT
+		for day in 2024-02-29 2020-02-29; do ecsctl batch results "$(ecsctl schedules start day --at $day)"; done
+		ecsctl logs day; ecsctl schedules rm day`,
+		"2024-02-29T03:00:00+09:00\n2020-02-29T03:00:00+09:00\n2024-02-29T03:00:00+09:00\nday\n")
 	check(`for try in $(seq 90); do ecsctl batch results tick && break; sleep 1; done`, "{}\n")
 	check(`for try in $(seq 90); do ecsctl logs stale >&2 || break; sleep 1; done
 		ecsctl wait stale || ecsctl batch results stale || grep -c 'was paused' log`, "3\n")

@@ -136,6 +136,9 @@ func showBatch(w io.Writer, b *api.Batch, now time.Time, retries ...*api.Batch) 
 	if b.Scheduled {
 		s.Line("Started by", "its schedule")
 	}
+	if !b.CatchUpAt.IsZero() {
+		s.Line("Runs for", b.CatchUpAt.Format(time.RFC3339))
+	}
 	s.Line("Outdated because", b.OutdatedBecause)
 	s.Line("State", stateText(b))
 	s.Line("Items", fmt.Sprintf("%d: %s", n.Items, countsText(n)))

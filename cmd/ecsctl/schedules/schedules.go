@@ -48,7 +48,7 @@ func changeCommand(e *cli.Env, verb, short string, change func(*api.Client, cont
 		for _, name := range args {
 			s, err := change(client, ctx, api.ScheduleRef{Name: name, Owner: *owner})
 			switch err = Explain(err); {
-			case errors.Is(err, &api.Problem{Code: api.CodeNotFound}):
+			case errors.Is(err, &api.Problem{Code: api.CodeNotFound}), errors.Is(err, &api.Problem{Code: api.CodeStale}):
 				faults = errors.Join(faults, err)
 			case err != nil: // the other names would fail in the same way
 				return errors.Join(faults, fmt.Errorf("stopped at schedule %s: %w", name, err))
@@ -64,9 +64,16 @@ func changeCommand(e *cli.Env, verb, short string, change func(*api.Client, cont
 
 func startCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "start NAME", Short: "Start an additional run now, and print its batch's id", Args: names(cli.ExactlyOne),
-		Example: "  ecsctl schedules start prices"}
-	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		b, err := client.StartSchedule(ctx, args[0], "")
+		Example: "  ecsctl schedules start prices\n  ecsctl schedules start prices --at 2027-01-31"}
+	at := c.Flags().String("at", "", "run for this earlier `TIME`: RFC 3339, 2027-01-31T03:00 in the schedule's zone, "+
+		"or a date on which it is due once")
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) (err error) {
+		var b *api.Batch
+		if c.Flags().Changed("at") {
+			b, err = client.StartScheduleAt(ctx, args[0], *at, "")
+		} else {
+			b, err = client.StartSchedule(ctx, args[0], "")
+		}
 		if err != nil {
 			return Explain(err)
 		}

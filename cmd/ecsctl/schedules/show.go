@@ -47,7 +47,7 @@ func listCommand(e *cli.Env) *cobra.Command {
 }
 
 func table(all []api.Schedule, withOwner bool) *cli.Table {
-	t := cli.NewTable("NAME", "SCHEDULE", "ZONE", "ITEMS", "NEXT", "LAST", "RESULT")
+	t := cli.NewTable("NAME", "SCHEDULE", "ZONE", "ITEMS", "ATTENTION", "NEXT", "LAST", "RESULT")
 	if withOwner {
 		t.Header = slices.Insert(t.Header, 1, "OWNER")
 	}
@@ -61,7 +61,11 @@ func table(all []api.Schedule, withOwner bool) *cli.Table {
 		if len(s.Runs) > 0 {
 			last, result = s.Runs[0].Last().Format(inZone), s.Runs[0].State
 		}
-		row := []string{s.Name, s.Cron, s.TimeZone, strconv.Itoa(s.Items), next, last, result}
+		attention := "-"
+		if s.Attention != nil {
+			attention = s.Attention.Reason
+		}
+		row := []string{s.Name, s.Cron, s.TimeZone, strconv.Itoa(s.Items), attention, next, last, result}
 		if withOwner {
 			row = slices.Insert(row, 1, access.KeyLabel(s.Owner, s.KeyName))
 		}
@@ -99,6 +103,9 @@ func show(w io.Writer, s *api.Schedule) error {
 	sheet.Line("Name", s.Name)
 	sheet.Line("Schedule", s.Cron+" in "+s.TimeZone)
 	sheet.Line("State", outlook(s))
+	if a := s.Attention; a != nil && a.Reason != api.ScheduleStopped {
+		sheet.Line("Needs attention", a.Cause)
+	}
 	for _, at := range s.Next {
 		sheet.Line("Next", at.Format("Mon "+inZone))
 	}

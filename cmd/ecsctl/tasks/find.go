@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -161,7 +162,30 @@ func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
 	case len(found.Tasks) > 1:
 		return "", cli.Usagef("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
 	}
+	if id, err := insteadOfCatchUp(ctx, client, ref, &found.Tasks[0]); id != "" || err != nil {
+		return id, err
+	}
 	return found.Tasks[0].ID, refuseOutdated(ctx, client, ref, &found.Tasks[0])
+}
+
+// insteadOfCatchUp returns the task that a name stands for if its newest task, t, ran for an earlier time, or else "".
+func insteadOfCatchUp(ctx context.Context, client *api.Client, name string, t *api.Task) (string, error) {
+	if t.Batch == "" || t.Spec.Labels[api.NameLabel] != name {
+		return "", nil
+	}
+	if b, err := client.Batch(ctx, t.Batch, 0); err != nil || b.CatchUpAt.IsZero() { // a task can outlive its batch
+		return "", nil
+	}
+	run, err := client.Batch(ctx, name, 0)
+	if err != nil {
+		return "", err
+	}
+	batches := slices.Concat([]string{run.ID}, run.Retries)
+	id := batches[len(batches)-1] + "-000000" // a scheduled task is a batch with one item
+	if run.OutdatedBecause != "" {
+		return "", fmt.Errorf("the newest run of %s is outdated: %s\n(to use it anyway, give its id: %s)", name, run.OutdatedBecause, id)
+	}
+	return id, nil
 }
 
 // refuseOutdated returns an error if t is the newest task of a name only because a later run of its schedule has no task.

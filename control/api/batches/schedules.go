@@ -10,6 +10,7 @@ import (
 	"mime"
 	"net/http"
 	"strings"
+	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/batch"
@@ -39,7 +40,7 @@ func (h *Schedules) Routes() []route.Route {
 		{Method: "DELETE", Path: "/v2/schedules/:name", Role: access.Run, Handle: h.change(state.ChangeSchedule{Remove: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/pause", Role: access.Run, Handle: h.change(state.ChangeSchedule{Paused: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/resume", Role: access.Run, Handle: h.change(state.ChangeSchedule{}), Query: "owner"},
-		{Method: "POST", Path: "/v2/schedules/:name/start", Role: access.Run, Handle: h.start},
+		{Method: "POST", Path: "/v2/schedules/:name/start", Role: access.Run, Handle: h.start, Query: "at"},
 		{Method: "POST", Path: "/v2/schedules/:name/adopt", Role: access.Run, Handle: h.adopt, Body: route.UpTo(64 << 10)},
 	}
 }
@@ -58,9 +59,7 @@ func (h *Schedules) put(w http.ResponseWriter, r *route.Request) error {
 		h.Batches.refuseAndDrain(w, r, body, err)
 		return nil
 	}
-	if err := h.Batches.Schedules.SkipLateRun(r.Context(), r.Caller.Owner, head.Timing); err != nil {
-		return err
-	}
+	h.Batches.Schedules.NoteLateRuns(r.Caller.Owner, head.Timing)
 	r.Header.Del(api.HeaderIdempotencyKey) // repeating the request does no harm
 	got, err := h.Submitter.Submit(r, submissionOf(head, draft))
 	if err != nil {
@@ -167,6 +166,13 @@ func (h *Schedules) change(how state.ChangeSchedule) func(http.ResponseWriter, *
 		cmd := how
 		cmd.Owner, cmd.Name = s.Owner, s.Name
 		r.Details = append(r.Details, slog.String("schedule_owner", s.Owner))
+		if cmd.Remove {
+			cmd.MissedAt = h.Batches.Schedules.MissedAt(h.State.Snapshot(), s)
+		} else if !cmd.Paused {
+			if err := h.Batches.Schedules.RefuseResume(r.Context(), s); err != nil {
+				return err
+			}
+		}
 		if err := h.Change(r.Context(), cmd, "change schedule "+s.Name); err != nil || cmd.Remove {
 			return route.NoContent(w, err)
 		}
@@ -184,7 +190,14 @@ func (h *Schedules) start(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	b, err := h.Batches.Schedules.Start(r.Context(), s, key)
+	var at time.Time
+	if r.Query.Has("at") {
+		if at, err = h.Batches.Schedules.ParseTime(s, r.Query.Get("at")); err != nil {
+			return route.BadParameter("at", "cannot be used: "+err.Error())
+		}
+		r.Details = append(r.Details, slog.Time("at", at))
+	}
+	b, err := h.Batches.Schedules.Start(r.Context(), s, at, key)
 	return h.Batches.respondWithNew(w, r, b, err)
 }
 

@@ -78,7 +78,7 @@ func TestALateRunIsRecordedWhenItsScheduleGetsOtherTimes(t *testing.T) {
 	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Now = func() time.Time { return time.Now().Add(72 * time.Hour) } })
 	w.Do(http.MethodPut, "/v2/schedules/a", nightly)
 	s := apitest.DecodeAs[api.Schedule](t, w.Do(http.MethodPut, "/v2/schedules/a", strings.Replace(nightly, "0 3", "0 4", 1)))
-	if len(s.Runs) != 2 || !strings.Contains(s.Runs[0].Reason, "other times") {
+	if len(s.Runs) != 1 || s.Runs[0].Until.Sub(s.Runs[0].DueAt) != 48*time.Hour || !strings.Contains(s.Runs[0].Reason, "other times") {
 		t.Errorf("got the runs %+v", s.Runs)
 	}
 }

@@ -25,6 +25,7 @@ type overviewView struct {
 	Timeline          timeline
 	Ranges            []choice
 	Now, Failures     []taskRow
+	Paused            []api.ScheduleNotice
 	BatchRows         []batchRow
 	Zones             []zoneView
 	Agents, Accepting int
@@ -59,6 +60,7 @@ func overviewPage(t *request) error {
 		v.addCluster()
 	}
 	urgent := len(v.Concerns) > 0
+	v.judgeSchedules()
 	v.judgeTasks()
 	switch {
 	case urgent:

@@ -22,3 +22,16 @@ func TestSchedulesCanBeStartedPausedAndRemoved(t *testing.T) {
 	alice.Act(page+"/remove"+owner, "")
 	w.Shows(alice.Get(page), http.StatusNotFound, "has no schedule")
 }
+
+func TestTheOverviewNamesSchedulesThatNeedAttention(t *testing.T) {
+	w := apitest.NewWorld(t)
+	for _, name := range []string{"prices", "resting"} {
+		w.Do(http.MethodPut, "/v2/schedules/"+name, `{"cron":"@yearly","task":{"image":"busybox:1"}}`)
+		run := w.Batch(w.Do(http.MethodPost, "/v2/schedules/"+name+"/start", ""))
+		w.Do(http.MethodPost, "/v2/batches/"+run.ID+"/cancel", "")
+	}
+	w.Do(http.MethodPost, "/v2/schedules/resting/pause", "")
+	w.Shows(w.SignedIn(apitest.Alice).Get("/ui/"), http.StatusOK, "One thing needs attention", "prices has failed",
+		"0 of 1 items succeeded", "schedules/prices?owner="+apitest.Alice, "Paused schedules", "schedules/resting")
+	w.Shows(w.SignedIn(apitest.Bob).Get("/ui/"), http.StatusOK, "Everything is all right")
+}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
+	"ecs/control/batch/schedule"
 	"ecs/control/codec"
 	"ecs/control/observe/history"
 	"ecs/control/state"
@@ -32,8 +33,9 @@ const (
 // Resource serves /v2/overview.
 type Resource struct {
 	*route.Env
-	History *history.History
-	Cluster interface {
+	History   *history.History
+	Schedules *schedule.Service
+	Cluster   interface {
 		Info() api.Cluster
 		Health() api.Health
 	}
@@ -62,6 +64,7 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 		h.Audit.Read(r, t.Owner, "task", t.ID)
 	}
 	h.addQueue(r.Context(), &v, sn, owner)
+	h.addSchedules(&v, sn, owner)
 	if r.IsOperator() {
 		v.Cluster = &api.ClusterSummary{Name: info.Name, Warnings: warningsOf(info, h.Cluster.Health()), Zones: zonesOf(sn, h.History.Nodes())}
 	}

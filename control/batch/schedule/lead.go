@@ -102,7 +102,7 @@ func (st *starter) look(sn *state.Snapshot, now time.Time) (due []*upcoming, nex
 		}
 		switch known[s] = u; {
 		case u.times == nil:
-		case s.Uncertain || !u.first.After(now):
+		case s.Uncertain || !u.first.After(now) || mustRewind(sn, s, now):
 			due = append(due, u)
 		case u.first.Before(next):
 			next = u.first
@@ -111,6 +111,10 @@ func (st *starter) look(sn *state.Snapshot, now time.Time) (due []*upcoming, nex
 	st.known = known
 	slices.SortStableFunc(due, func(a, b *upcoming) int { return cmp.Compare(a.StartedSeq, b.StartedSeq) })
 	return due, next
+}
+
+func mustRewind(sn *state.Snapshot, s *state.Schedule, now time.Time) bool {
+	return sn.LogVersion() >= state.LogVersionCatchUps && s.StoredAhead(now)
 }
 
 func (x *Service) upcomingOf(s *state.Schedule, now time.Time) *upcoming {
@@ -135,14 +139,19 @@ func (st *starter) settleAll(ctx context.Context, sn *state.Snapshot, due []*upc
 	proposals.SetLimit(settledAtOnce)
 	for _, u := range due {
 		cmd := u.command(now)
-		who, stopped := st.runsAs(sn, u.Schedule)
+		if mustRewind(sn, u.Schedule, now) {
+			cmd.RewindTo = now
+			proposals.Go(func() error { return st.propose(ctx, cmd) })
+			continue
+		}
+		_, stopped := st.runsAs(sn, u.Schedule)
 		cmd.Run.Reason = cmp.Or(stopped, room.whySkip(u.Schedule), cmd.Run.Reason)
 		if cmd.Run.Reason == "" && !room.take(u.Input) {
 			continue
 		}
 		proposals.Go(func() (err error) {
 			if cmd.Run.Reason == "" {
-				if cmd.Template, cmd.Quota, err = st.Admission.AdmitRun(ctx, u.Input, who, ""); err != nil {
+				if cmd.Template, cmd.Quota, err = st.admit(ctx, u.Schedule, cmd.Run.DueAt, ""); err != nil {
 					cmd.Run.Reason, cmd.Run.Refused = reasonOf(err), true
 				}
 			}

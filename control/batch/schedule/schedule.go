@@ -9,7 +9,6 @@
 package schedule
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +26,7 @@ import (
 
 // Keys finds API keys; see auth.Authenticator.
 type Keys interface {
+	Behind() bool
 	Holder(key string) (who access.Principal, stamp string, ok bool)
 }
 
@@ -43,11 +43,7 @@ type Service struct {
 
 // timesOf returns the due times of a schedule. It fails if this node lacks a time zone that another node has accepted.
 func timesOf(s *state.Schedule) (*crontab.Times, error) {
-	zone, err := crontab.Zone(s.Input.Timing.TimeZone)
-	if err != nil {
-		return nil, err
-	}
-	return crontab.Parse(s.Input.Timing.Cron, zone)
+	return crontab.ParseIn(s.Input.Timing.Cron, s.Input.Timing.TimeZone)
 }
 
 // RefuseNew returns a *task.Error if a schedule that the caller stored could never run.
@@ -79,52 +75,23 @@ func (x *Service) runsAs(sn *state.Snapshot, s *state.Schedule) (who access.Prin
 	return who, stopped
 }
 
-// SkipLateRun must precede the replacement of a schedule. New times count only from the replacement on, so a run that is
-// late under the old ones would otherwise vanish without a record.
-func (x *Service) SkipLateRun(ctx context.Context, owner string, next *state.Timing) error {
-	s, now := x.State.Snapshot().Schedules().Find(owner, next.Name), x.Now()
-	if s == nil || s.Input.Timing.SameTimes(next) {
-		return nil
+// RefuseResume returns a *task.Error if the schedule could not start a run now.
+func (x *Service) RefuseResume(ctx context.Context, s *state.Schedule) error {
+	_, _, err := x.admit(ctx, s, x.Now(), "")
+	if _, refused := errors.AsType[*task.Error](err); refused {
+		return &task.Error{Code: task.CodeStale, Message: "the schedule " + s.Name + " cannot run: " + reasonOf(err)}
 	}
-	u := x.upcomingOf(s, now)
-	if u.times == nil || u.first.After(now) {
-		return nil
-	}
-	cmd := u.command(now)
-	cmd.Run.Reason = cmp.Or(cmd.Run.Reason, "the schedule got other times before the run could start")
-	if err := x.State.Change(ctx, cmd, "skip a run of schedule "+s.Name); err != nil {
-		return err
-	}
-	return x.SkipLateRun(ctx, owner, next) // of several due times, the newest needs a command of its own
+	return err
 }
 
-// Start starts an additional run of a schedule, and returns its batch. key is the idempotency key, and may be empty. Errors
-// that a caller can act on are *task.Error.
-func (x *Service) Start(ctx context.Context, s *state.Schedule, key string) (*state.Batch, error) {
-	sn := x.State.Snapshot()
-	b := sn.BatchByKey(s.Owner, key)
-	if b == nil {
-		who, stopped := x.runsAs(sn, s)
-		if stopped != "" {
-			return nil, &task.Error{Code: task.CodeForbidden, Message: stopped}
-		}
-		t, quota, err := x.Admission.AdmitRun(ctx, s.Input, who, key)
-		if err != nil {
-			return nil, err
-		}
-		cmd := state.SettleRun{Owner: s.Owner, Name: s.Name, Revision: s.Revision, Run: state.Run{DueAt: x.Now(), Manual: true}, Template: t, Quota: quota}
-		if err := x.State.Change(ctx, cmd, "start schedule "+s.Name); err != nil {
-			return nil, err
-		}
-		if b = x.State.Snapshot().Batch(t.ID); b == nil {
-			b = x.State.Snapshot().BatchByKey(s.Owner, key)
-		}
+// NoteLateRuns completes the timing of a new input with the due times that the schedule has yet to settle.
+func (x *Service) NoteLateRuns(owner string, next *state.Timing) {
+	sn, now := x.State.Snapshot(), x.Now()
+	s := sn.Schedules().Find(owner, next.Name)
+	if s == nil || s.Input.Timing.SameTimes(next) || sn.LogVersion() < state.LogVersionCatchUps {
+		return
 	}
-	switch {
-	case b == nil:
-		return nil, errors.New("the run has started, but its batch is already deleted")
-	case b.Name != s.Name || b.InputOf == "":
-		return nil, b.KeyConflict()
+	if u := x.upcomingOf(s, now); u.times != nil && !u.first.After(now) {
+		next.LateFirst, next.LateLast = u.first, u.times.Latest(u.first, now)
 	}
-	return b, nil
 }

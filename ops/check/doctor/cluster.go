@@ -71,6 +71,7 @@ func Cluster(client *api.Client, visitor Visitor) []Check {
 			return backups(CheckBackups(ctx, client, status, true))
 		}}),
 		withLeader(Check{"keys", func(ctx context.Context) []Finding { return keyExpiries(ctx, client, time.Now()) }}),
+		withLeader(Check{"schedules", func(ctx context.Context) []Finding { return schedules(ctx, client) }}),
 		withLeader(visitor.Check(client)),
 		withLeader(ofStatus("scaler", scaler)),
 	}

@@ -6256,7 +6256,9 @@ type Batch struct {
 	Timing        *ScheduleTiming `protobuf:"bytes,43,opt,name=timing,proto3" json:"timing,omitempty"`
 	InputOf       string          `protobuf:"bytes,44,opt,name=input_of,json=inputOf,proto3" json:"input_of,omitempty"`
 	SharedFilesOf string          `protobuf:"bytes,45,opt,name=shared_files_of,json=sharedFilesOf,proto3" json:"shared_files_of,omitempty"`
-	Paused        bool            `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"` // since log version 10
+	Paused        bool            `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"`                          // since log version 10
+	CatchUpAt     int64           `protobuf:"varint,50,opt,name=catch_up_at,json=catchUpAt,proto3" json:"catch_up_at,omitempty"` // since log version 10
+	MissedAt      int64           `protobuf:"varint,51,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"`      // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6478,6 +6480,20 @@ func (x *Batch) GetPaused() bool {
 		return x.Paused
 	}
 	return false
+}
+
+func (x *Batch) GetCatchUpAt() int64 {
+	if x != nil {
+		return x.CatchUpAt
+	}
+	return 0
+}
+
+func (x *Batch) GetMissedAt() int64 {
+	if x != nil {
+		return x.MissedAt
+	}
+	return 0
 }
 
 // Bundle is a stream in the object store that has the entries with the numbers from `first` on.
@@ -10812,6 +10828,8 @@ type ScheduleTiming struct {
 	Cron          string                 `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
 	TimeZone      string                 `protobuf:"bytes,3,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	Overlap       bool                   `protobuf:"varint,4,opt,name=overlap,proto3" json:"overlap,omitempty"`
+	LateFirst     int64                  `protobuf:"varint,50,opt,name=late_first,json=lateFirst,proto3" json:"late_first,omitempty"` // since log version 10
+	LateLast      int64                  `protobuf:"varint,51,opt,name=late_last,json=lateLast,proto3" json:"late_last,omitempty"`    // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10872,6 +10890,20 @@ func (x *ScheduleTiming) GetOverlap() bool {
 		return x.Overlap
 	}
 	return false
+}
+
+func (x *ScheduleTiming) GetLateFirst() int64 {
+	if x != nil {
+		return x.LateFirst
+	}
+	return 0
+}
+
+func (x *ScheduleTiming) GetLateLast() int64 {
+	if x != nil {
+		return x.LateLast
+	}
+	return 0
 }
 
 type Schedule struct {
@@ -10992,6 +11024,7 @@ type ScheduleRun struct {
 	Ends          *ItemEnds              `protobuf:"bytes,6,opt,name=ends,proto3" json:"ends,omitempty"`
 	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Refused       bool                   `protobuf:"varint,8,opt,name=refused,proto3" json:"refused,omitempty"`
+	Fixed         bool                   `protobuf:"varint,50,opt,name=fixed,proto3" json:"fixed,omitempty"` // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11082,12 +11115,20 @@ func (x *ScheduleRun) GetRefused() bool {
 	return false
 }
 
+func (x *ScheduleRun) GetFixed() bool {
+	if x != nil {
+		return x.Fixed
+	}
+	return false
+}
+
 type ChangeSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Remove        bool                   `protobuf:"varint,3,opt,name=remove,proto3" json:"remove,omitempty"`
 	Paused        bool                   `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	MissedAt      int64                  `protobuf:"varint,50,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"` // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11148,6 +11189,13 @@ func (x *ChangeSchedule) GetPaused() bool {
 		return x.Paused
 	}
 	return false
+}
+
+func (x *ChangeSchedule) GetMissedAt() int64 {
+	if x != nil {
+		return x.MissedAt
+	}
+	return 0
 }
 
 type AdoptSchedule struct {
@@ -11235,6 +11283,8 @@ type SettleRun struct {
 	OvertakenBy   int64                  `protobuf:"varint,5,opt,name=overtaken_by,json=overtakenBy,proto3" json:"overtaken_by,omitempty"`
 	Template      *Task                  `protobuf:"bytes,6,opt,name=template,proto3" json:"template,omitempty"`
 	Quota         int64                  `protobuf:"varint,7,opt,name=quota,proto3" json:"quota,omitempty"`
+	CatchUp       bool                   `protobuf:"varint,50,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`    // since log version 10
+	RewindTo      int64                  `protobuf:"varint,51,opt,name=rewind_to,json=rewindTo,proto3" json:"rewind_to,omitempty"` // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11314,6 +11364,20 @@ func (x *SettleRun) GetTemplate() *Task {
 func (x *SettleRun) GetQuota() int64 {
 	if x != nil {
 		return x.Quota
+	}
+	return 0
+}
+
+func (x *SettleRun) GetCatchUp() bool {
+	if x != nil {
+		return x.CatchUp
+	}
+	return false
+}
+
+func (x *SettleRun) GetRewindTo() int64 {
+	if x != nil {
+		return x.RewindTo
 	}
 	return 0
 }
@@ -13014,6 +13078,7 @@ type Take struct {
 	Outputs       *Held                  `protobuf:"bytes,5,opt,name=outputs,proto3" json:"outputs,omitempty"`                          // the tar of files
 	FinishedAt    int64                  `protobuf:"varint,6,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"` // when the task finished; older output is deleted if space is needed
 	Owner         string                 `protobuf:"bytes,130,opt,name=owner,proto3" json:"owner,omitempty"`                            // of the task; its output displaces none of an owner that holds less
+	Retention     int64                  `protobuf:"varint,50,opt,name=retention,proto3" json:"retention,omitempty"`                    // nanoseconds from finished_at; 0: 7 days
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13095,6 +13160,13 @@ func (x *Take) GetOwner() string {
 		return x.Owner
 	}
 	return ""
+}
+
+func (x *Take) GetRetention() int64 {
+	if x != nil {
+		return x.Retention
+	}
+	return 0
 }
 
 // CallOff cancels a Take that the agent has not answered. The agent deletes what it has
@@ -19597,7 +19669,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xcd\x06\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x8a\a\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -19632,7 +19704,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06timing\x18+ \x01(\v2\x16.ecs.v1.ScheduleTimingR\x06timing\x12\x19\n" +
 	"\binput_of\x18, \x01(\tR\ainputOf\x12&\n" +
 	"\x0fshared_files_of\x18- \x01(\tR\rsharedFilesOf\x12\x16\n" +
-	"\x06paused\x18F \x01(\bR\x06paused\"^\n" +
+	"\x06paused\x18F \x01(\bR\x06paused\x12\x1e\n" +
+	"\vcatch_up_at\x182 \x01(\x03R\tcatchUpAt\x12\x1b\n" +
+	"\tmissed_at\x183 \x01(\x03R\bmissedAt\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
@@ -20023,12 +20097,15 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\x1a@\n" +
 	"\x12BackupPendingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"o\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xab\x01\n" +
 	"\x0eScheduleTiming\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
 	"\ttime_zone\x18\x03 \x01(\tR\btimeZone\x12\x18\n" +
-	"\aoverlap\x18\x04 \x01(\bR\aoverlap\"\x92\x02\n" +
+	"\aoverlap\x18\x04 \x01(\bR\aoverlap\x12\x1d\n" +
+	"\n" +
+	"late_first\x182 \x01(\x03R\tlateFirst\x12\x1b\n" +
+	"\tlate_last\x183 \x01(\x03R\blateLast\"\x92\x02\n" +
 	"\bSchedule\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\x12\x1a\n" +
@@ -20040,7 +20117,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tuncertain\x18\a \x01(\bR\tuncertain\x12'\n" +
 	"\x04runs\x18\b \x03(\v2\x13.ecs.v1.ScheduleRunR\x04runs\x12\x1f\n" +
 	"\vstarted_seq\x18\t \x01(\x04R\n" +
-	"startedSeq\"\xd2\x01\n" +
+	"startedSeq\"\xe8\x01\n" +
 	"\vScheduleRun\x12\x15\n" +
 	"\x06due_at\x18\x01 \x01(\x03R\x05dueAt\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x16\n" +
@@ -20049,18 +20126,20 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05batch\x18\x05 \x01(\tR\x05batch\x12$\n" +
 	"\x04ends\x18\x06 \x01(\v2\x10.ecs.v1.ItemEndsR\x04ends\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x18\n" +
-	"\arefused\x18\b \x01(\bR\arefused\"j\n" +
+	"\arefused\x18\b \x01(\bR\arefused\x12\x14\n" +
+	"\x05fixed\x182 \x01(\bR\x05fixed\"\x87\x01\n" +
 	"\x0eChangeSchedule\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06remove\x18\x03 \x01(\bR\x06remove\x12\x16\n" +
-	"\x06paused\x18\x04 \x01(\bR\x06paused\"{\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\x12\x1b\n" +
+	"\tmissed_at\x182 \x01(\x03R\bmissedAt\"{\n" +
 	"\rAdoptSchedule\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05input\x18\x03 \x01(\tR\x05input\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x18\n" +
-	"\awebhook\x18\x05 \x01(\fR\awebhook\"\xdb\x01\n" +
+	"\awebhook\x18\x05 \x01(\fR\awebhook\"\x93\x02\n" +
 	"\tSettleRun\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -20068,7 +20147,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03run\x18\x04 \x01(\v2\x13.ecs.v1.ScheduleRunR\x03run\x12!\n" +
 	"\fovertaken_by\x18\x05 \x01(\x03R\vovertakenBy\x12(\n" +
 	"\btemplate\x18\x06 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
-	"\x05quota\x18\a \x01(\x03R\x05quota\"3\n" +
+	"\x05quota\x18\a \x01(\x03R\x05quota\x12\x19\n" +
+	"\bcatch_up\x182 \x01(\bR\acatchUp\x12\x1b\n" +
+	"\trewind_to\x183 \x01(\x03R\brewindTo\"3\n" +
 	"\rWebhookTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\"\xdf\x02\n" +
@@ -20207,7 +20288,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04kind\"@\n" +
 	"\x05Grant\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\"\xeb\x01\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\x89\x02\n" +
 	"\x04Take\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12$\n" +
@@ -20216,7 +20297,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aoutputs\x18\x05 \x01(\v2\f.ecs.v1.HeldR\aoutputs\x12\x1f\n" +
 	"\vfinished_at\x18\x06 \x01(\x03R\n" +
 	"finishedAt\x12\x15\n" +
-	"\x05owner\x18\x82\x01 \x01(\tR\x05owner\".\n" +
+	"\x05owner\x18\x82\x01 \x01(\tR\x05owner\x12\x1c\n" +
+	"\tretention\x182 \x01(\x03R\tretention\".\n" +
 	"\aCallOff\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"H\n" +
 	"\x04Held\x12\x14\n" +

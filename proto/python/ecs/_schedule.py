@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import warnings
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any
 
 from ._batch import STORE_WITHIN, Batch
@@ -33,6 +33,11 @@ class ScheduleStatus:
     runs: list[dict[str, Any]]
     record: dict[str, Any] = dataclasses.field(repr=False, compare=False)
 
+    @property
+    def attention(self) -> dict[str, str] | None:
+        """The `reason` (failed, stopped or overdue) and the `cause` if the schedule needs attention, or else None."""
+        return self.record.get("attention")
+
 
 class Schedule:
     """A schedule in the cluster. `Client.set_schedule` and `Client.schedule` return objects of this class."""
@@ -56,15 +61,20 @@ class Schedule:
         self._transport.call(Request("POST", self._path + "/pause", self._query))
 
     def resume(self) -> None:
-        """End the pause. The runs that were skipped do not start."""
+        """End the pause. The runs that were skipped do not start. Raises Conflict if the schedule cannot run."""
         self._transport.call(Request("POST", self._path + "/resume", self._query))
 
-    def start(self, *, idempotency_key: str | None = None) -> Batch:
+    def start(self, *, at: datetime | date | str | None = None, idempotency_key: str | None = None) -> Batch:
         """Start an additional run of your own schedule now, even if it is paused, and return the run's batch.
 
+        With `at`, the run is for that earlier time, and a run for a later time remains the result of the name. A time
+        without a zone is in the schedule's, and a date stands for the only due time of that day.
         Raises Conflict if an earlier run is unfinished, unless the schedule has `overlap`.
         """
-        request = Request("POST", self._path + "/start", self._query, key_header(idempotency_key))
+        query = dict(self._query)
+        if at is not None:
+            query["at"] = at if isinstance(at, str) else at.isoformat()
+        request = Request("POST", self._path + "/start", query, key_header(idempotency_key))
         return Batch(self._transport, self._transport.submit(request)["id"])
 
     def adopt(self, *, webhook: Webhook | None = None) -> None:

@@ -57,6 +57,8 @@ class Schedules(Case):
         schedule.resume()
         self.assertRaisesRegex(ecs.Error, "webhook/secret", schedule.adopt, webhook={"url": "", "secret": ""})
         self.assertWarnsRegex(UserWarning, "secret variables S", schedule.adopt)
+        self.assertRaisesRegex(ecs.Error, "not due on 2025-01-31", schedule.start, at=due.date().replace(2025, 1, 31))
+        self.assertIsNone(schedule.status().attention)
         self.assertEqual(schedule.start().id, schedule.status().runs[0]["batch"])
         self.assertEqual([result.text for result in self.client.batch("leap").results()], ["ab"])
         schedule.delete()
