@@ -61,7 +61,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.life.abandon(lease.ErrLapsed)
 	}
 	result.Outputs = r.collection.collect(result.Outcome, r.upload)
-	r.output.entry.KeepFor(r.assigned.Spec.Retention)
+	mayRetry := r.assigned.Spec.MayRetry(result)
+	r.prepareKeeping(mayRetry)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
 	explainByDisk(r.life.work, r.cfg.Disk, &r.assigned, began, result)
@@ -84,7 +85,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	if r.assigned.Spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // Reason is used only to truncate an overlong user name.
 	}
-	if spooled = len(result.OnlyOnAgent()) > 0 || r.output.entry.HasWindow(); spooled {
+	spooled = len(result.OnlyOnAgent()) > 0 || r.output.entry.HasWindow() || mayRetry && result.AsEarlier().OnlyOnAgent()
+	if spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
 	// A result is repeatable if the container can report the same exit status and output to a restarted agent. Such a
@@ -95,6 +97,21 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	}
 	r.log.Info("attempt ended", "outcome", result.Outcome, "code", result.ExitCode, "reason", result.Reason, "ran", r.times.Run)
 	return result, spooled, repeatable
+}
+
+// prepareKeeping tells the spool and the upload how much of the output must be kept, and for how long.
+func (r *Runner) prepareKeeping(mayRetry bool) {
+	spec := &r.assigned.Spec
+	if !mayRetry {
+		r.output.entry.KeepFor(spec.Retention)
+		return
+	}
+	// The task's retention begins only when its last attempt has ended.
+	r.output.entry.KeepFor(spec.RetriesWithin() + spec.Retention)
+	r.output.entry.KeepAsEarlier()
+	if r.upload != nil {
+		r.upload.IncludeShortStreams()
+	}
 }
 
 // report sends the result to the leader, and waits for a limited time until the leader has committed it. When report

@@ -216,10 +216,10 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	if result == nil {
 		over(nil, false)
 	} else {
-		// If the program will be retried, the task's stored result will not contain this attempt's output. The output
-		// then has to stay on this node's disk, for clients that stream the task's output.
+		// If the program will be retried, clients that stream the task's output still read this attempt from the agent,
+		// even if the object store has it.
 		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
-		if !again && !spooled {
+		if !spooled {
 			r.output.entry.EvictFirst()
 		}
 		over(result, again || spooled)

@@ -56,6 +56,10 @@ func (e *Entry) Finish() (stdout, stderr task.Stream) {
 	return e.result[0], e.result[1]
 }
 
+// KeepAsEarlier makes Finish write even short output to files, because another attempt may follow, and the task's record
+// will then have none of this one's bytes. Call it before Finish.
+func (e *Entry) KeepAsEarlier() { e.record.earlier = true }
+
 // HasWindow reports whether an attached reader may still fetch output that is not kept.
 func (e *Entry) HasWindow() bool {
 	return e.record.streams[0].hasWindow() || e.record.streams[1].hasWindow()
@@ -70,7 +74,12 @@ type record struct {
 	tar     *stream // see Tar; its writer does not use the stream's Write
 	counts  counts
 	keep    time.Duration // after the end
+	// earlier means that another attempt may follow; see Entry.KeepAsEarlier.
+	earlier bool
 	made    atomic.Uint32 // a bit for each of suffixes with which a file may exist
+	// evictsEarly means that the record has files only because it is earlier. Its owner loses such records before all
+	// others, because many failures must not displace the only copy of a result.
+	evictsEarly bool
 	// undescribed means that its meta file is damaged, so that none of its streams can be read.
 	undescribed bool
 
@@ -127,7 +136,9 @@ func (r *record) finalize() {
 	if r.spool.abandoned.Load() || !r.spool.holds(r) {
 		return // released meanwhile
 	}
-	if r.streams[0].inFile() || r.streams[1].inFile() || r.tar.inFile() {
+	large := r.streams[0].inFile() || r.streams[1].inFile() || r.tar.inFile()
+	r.evictsEarly = r.earlier && !large
+	if large || r.evictsEarly && r.hasOutput() {
 		if err := r.persist(); err != nil {
 			r.warn("output will not survive a restart of the agent", err)
 		}
@@ -141,8 +152,15 @@ func (r *record) finalize() {
 	}
 }
 
+func (r *record) hasOutput() bool {
+	_, stdout := r.streams[0].sizes()
+	_, stderr := r.streams[1].sizes()
+	return stdout+stderr > 0
+}
+
 func (r *record) persist() error {
-	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch, Owner: r.owner, Keep: int64(r.keep / time.Second)}
+	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch, Owner: r.owner,
+		Keep: int64(r.keep / time.Second), EvictsEarly: r.evictsEarly}
 	for i, into := range []*metaStream{&m.Stdout, &m.Stderr} {
 		s := r.streams[i]
 		if err := s.spill(); err != nil {

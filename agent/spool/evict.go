@@ -27,10 +27,12 @@ func (e *Entry) Owner() string {
 
 // EvictFirst makes a finished entry the next one that its owner loses. It is for an entry that only waits for its
 // Release, for example because the object store has it. An older entry may be the only copy of a result.
+// The entry also expires soon, in case no Release comes.
 func (e *Entry) EvictFirst() {
 	r := e.record
 	r.spool.mu.Lock()
 	defer r.spool.mu.Unlock()
+	r.keep = min(r.keep, reportedWithin)
 	if r.place != nil && !r.inMemory {
 		r.spool.mu.files.change(r.owner, func(o *share) { o.finished.MoveToFront(r.place) })
 	}

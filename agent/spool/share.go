@@ -20,7 +20,7 @@ type usage struct {
 type share struct {
 	bytes    int64     // including those of live records
 	live     int64     // the bytes that cannot be evicted
-	finished list.List // its records, in the order in which they finished; see also Entry.EvictFirst
+	finished list.List // its records, in the order in which it loses them
 }
 
 func (o *share) oldest() *record { return o.finished.Front().Value.(*record) }
@@ -140,10 +140,18 @@ func (k *ranking) Pop() any {
 	return o
 }
 
-// insertByAge inserts a finished record after those that finished before it.
+// evictedAfter reports whether an owner loses this finished record later than the other one.
+func (r *record) evictedAfter(other *record) bool {
+	if r.evictsEarly != other.evictsEarly {
+		return other.evictsEarly
+	}
+	return r.at.After(other.at)
+}
+
+// insertByAge inserts a finished record after those that are evicted before it.
 func insertByAge(l *list.List, r *record) *list.Element {
 	for e := l.Back(); e != nil; e = e.Prev() {
-		if !e.Value.(*record).at.After(r.at) {
+		if !e.Value.(*record).evictedAfter(r) {
 			return l.InsertAfter(r, e)
 		}
 	}

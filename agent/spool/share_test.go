@@ -253,3 +253,23 @@ func BenchmarkEviction(b *testing.B) {
 		})
 	}
 }
+
+func TestShortOutputOfFailedAttemptsSurvivesARestartAndDisplacesNoResult(t *testing.T) {
+	eachLimit(t, func(t *testing.T, restart func() *Spool) {
+		fail := func(s *Spool, id string) {
+			e := printing(s, "bob", id, 0)
+			_, _ = e.Stderr().Write(filler(task.HeadBytes, 1))
+			e.KeepAsEarlier()
+			e.Finish()
+		}
+		s := restart()
+		printing(s, "bob", "only", 1).Finish()
+		for i := range 3 {
+			fail(s, fmt.Sprint("failed", i))
+		}
+		s = restart()
+		wantTasks(t, s, "failed0", "failed1", "failed2", "only")
+		fail(s, "failed3")
+		wantTasks(t, s, "failed1", "failed2", "failed3", "only")
+	})
+}

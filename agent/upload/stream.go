@@ -83,7 +83,7 @@ func (s *stream) run(ctx context.Context) {
 	defer s.drain.Close()
 	for s.stored.Bytes%objectstore.PartBytes == 0 { // a shorter object is the last one
 		end, err := s.drain.Await(ctx, s.stored.Bytes+objectstore.PartBytes)
-		if err == nil && end <= max(s.stored.Bytes, task.HeadBytes) {
+		if err == nil && (end <= s.stored.Bytes || end <= task.HeadBytes && !s.of.short.Load()) {
 			return // nothing is left, or the task's record holds all of it
 		}
 		if err == nil {

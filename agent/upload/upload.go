@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/armon/go-metrics"
 
@@ -90,6 +91,7 @@ type Attempt struct {
 	broken    error // why the store cannot be used at all
 	streams   []*stream
 	persist   func(fitsSpool bool) bool // see Finish; a stream may call it after its end
+	short     atomic.Bool               // see IncludeShortStreams
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 }
@@ -112,6 +114,10 @@ func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, ma
 
 // Usable reports whether the agent could open the store.
 func (a *Attempt) Usable() bool { return a.broken == nil }
+
+// IncludeShortStreams makes the attempt also upload streams that would fit into the task's record. Call it before the
+// entry finishes.
+func (a *Attempt) IncludeShortStreams() { a.short.Store(true) }
 
 // Finish waits until the store has the streams of a result, whose entry has finished, or until the
 // store has failed or the context of Begin ends. It then changes the result to say what the store has, and why it lacks

@@ -68,8 +68,10 @@ func (s *Service) Delete(ctx context.Context, b *state.Batch) error {
 	for b.Finished() { // an incomplete batch may have become complete and begun to run since
 		var records state.Forget
 		for t := range s.log.Snapshot().FinishedItems(b.ID()) {
-			if t.Result.OutputAddr != "" {
-				holders.ask(t, func() error { return s.keeping.Agents.Discard(ctx, t) })
+			for held := range t.AllOutput() {
+				if held.Result.OutputAddr != "" {
+					holders.ask(held, func() error { return s.keeping.Agents.Discard(ctx, held) })
+				}
 			}
 			if records.Tasks = append(records.Tasks, t.ID); len(records.Tasks) == forgetAtOnce {
 				break

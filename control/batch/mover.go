@@ -133,7 +133,12 @@ func (m *mover) next(sn *state.Snapshot, b *state.Batch, full bool) (first int, 
 // mayBeCopied reports whether it is worth waiting for the copy of a result. Any agent that the state knows
 // may return with its spool.
 func mayBeCopied(sn *state.Snapshot, t *task.Task) bool {
-	return state.AwaitsCopy(t) && sn.Node(t.Result.Holder()) != nil
+	for held := range t.AllOutput() {
+		if held.Result.AwaitsCopy() && sn.Node(held.Result.Holder()) != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // write stores records as a bundle, and returns the command that deletes them from the state. It leaves out those whose

@@ -42,19 +42,18 @@ func Beginning(st *task.Stream, maxInline int64) []byte {
 
 // AddTails adds the ends of truncated streams, without half a character at their beginning.
 func AddTails(v *api.Task, t *task.Task) {
-	for _, s := range []struct {
-		into *api.Stream
-		from *task.Stream
-	}{{v.Stdout, &t.Result.Stdout}, {v.Stderr, &t.Result.Stderr}} {
-		tail := s.from.Tail
-		if len(tail) == 0 || s.into == nil {
-			continue
-		}
-		from, _ := text.Whole(tail)
-		tail = tail[from:]
-		s.into.TailOffset = s.from.Bytes - int64(len(tail))
-		s.into.TailEncoding, s.into.Tail = EncodeData(tail)
+	addTail(v.Stdout, &t.Result.Stdout)
+	addTail(v.Stderr, &t.Result.Stderr)
+}
+
+func addTail(into *api.Stream, st *task.Stream) {
+	if len(st.Tail) == 0 || into == nil {
+		return
 	}
+	from, _ := text.Whole(st.Tail)
+	tail := st.Tail[from:]
+	into.TailOffset = st.Bytes - int64(len(tail))
+	into.TailEncoding, into.Tail = EncodeData(tail)
 }
 
 // WholeRunes removes an incomplete character from the end of text that was cut, so that

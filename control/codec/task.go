@@ -98,6 +98,9 @@ func AddHint(v *api.Task, t *task.Task, stderr []byte) {
 func renderAttempt(t *task.Task, a *task.Attempt, sn *state.Snapshot) api.Attempt {
 	v := api.Attempt{Number: a.Number, Node: string(a.Node), NodeName: nodeName(sn, a.Node), Zone: a.Zone, Outcome: string(a.Outcome), Reason: a.Reason,
 		Placed: a.PlacedAt, Started: a.StartedAt, Ended: a.EndedAt, RetryAt: a.RetryAt, PassedOn: a.PassedOn}
+	if a.Output != nil {
+		renderEarlierOutput(&v, t.OutputOf(a.Number).Result)
+	}
 	switch r := t.Result; {
 	case a.Outcome == task.Paused: // clients rely on the list of outcomes being closed
 		v.Outcome, v.Saved, v.RetryAt = api.OutcomeInterrupted, true, time.Time{}
@@ -107,6 +110,14 @@ func renderAttempt(t *task.Task, a *task.Attempt, sn *state.Snapshot) api.Attemp
 		v.ExitCode = &r.ExitCode
 	}
 	return v
+}
+
+// renderEarlierOutput describes the streams of an attempt after which the task was queued again.
+func renderEarlierOutput(v *api.Attempt, r *task.Result) {
+	v.Stdout, v.Stderr = renderStream(&r.Stdout), renderStream(&r.Stderr)
+	v.Stdout.Attempt, v.Stderr.Attempt = r.Attempt, r.Attempt
+	addTail(v.Stdout, &r.Stdout)
+	addTail(v.Stderr, &r.Stderr)
 }
 
 // currentAttempt returns the running attempt, or the one whose result the task has.

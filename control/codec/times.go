@@ -2,6 +2,7 @@ package codec
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -39,6 +40,10 @@ func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 		parts = append(parts, queued-b.Queued, placed-b.Placed, own.Committed, answered)
 		times.Committed, times.Answered = Millis(own.Committed), Millis(answered)
 	}
+	if earlier, backoff := beforeLastAttempt(t); earlier > 0 {
+		parts = append(parts, earlier, backoff)
+		times.Earlier, times.Backoff = Millis(earlier), Millis(backoff)
+	}
 	transfer := total
 	for _, part := range parts {
 		transfer -= part
@@ -53,6 +58,25 @@ func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 	return times, max(0, total-b.Run)
 }
 
+// beforeLastAttempt divides the time until a finished task was queued for the last time into the pauses before its
+// retries and the rest. The other steps describe only the last attempt.
+func beforeLastAttempt(t *task.Task) (earlier, backoff time.Duration) {
+	queuedAt := t.SubmittedAt
+	for _, a := range t.Attempts {
+		if a.Number == t.LastAttempt() && a.RetryAt.IsZero() {
+			break
+		}
+		queuedAt = a.EndedAt
+		if a.RetryAt.After(a.EndedAt) {
+			queuedAt = slices.MinFunc([]time.Time{a.RetryAt, t.FinishedAt}, time.Time.Compare) // it may have been cancelled
+		}
+		if a.Outcome != task.Paused {
+			backoff += max(0, queuedAt.Sub(a.EndedAt))
+		}
+	}
+	return queuedAt.Sub(t.SubmittedAt) - backoff, backoff
+}
+
 // Millis converts to milliseconds, with three decimal places.
 func Millis(d time.Duration) *float64 {
 	return new(math.Round(float64(d)/float64(time.Microsecond)) / 1000)
@@ -65,7 +89,8 @@ func ServerTiming(t api.Times) string {
 		name string
 		ms   *float64
 	}{
-		{"accepted", t.Accepted}, {"committed", t.Committed}, {"queued", t.Queued}, {"placed", t.Placed},
+		{"accepted", t.Accepted}, {"committed", t.Committed}, {"earlier", t.Earlier}, {"backoff", t.Backoff},
+		{"queued", t.Queued}, {"placed", t.Placed},
 		{"assigned", t.Assigned}, {"image", t.Image}, {"create", t.Create}, {"start", t.Start}, {"run", t.Run},
 		{"output", t.Output}, {"reported", t.Reported}, {"recorded", t.Recorded}, {"transfer", t.Transfer},
 		{"answered", t.Answered}, {"total", t.Total},

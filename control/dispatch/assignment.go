@@ -32,7 +32,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	}
 	a.ImageKey = string(sn.Images().Key(t.Owner, t.Spec.Stored.Digest))
 	sent.Spec.Timeouts.Run += t.Spec.PauseAllowance()
-	if secrets != nil && t.Spec.Stored.Saved { // the saved files have replaced its first image and its input
+	_, failed := t.Failures()
+	sent.Spec.ProgramRetries = max(0, t.Spec.ProgramRetries-failed) // the agent keeps more of an attempt that another may follow
+	if secrets != nil && t.Spec.Stored.Saved {                      // the saved files have replaced its first image and its input
 		secrets = &task.Secrets{Env: secrets.Env}
 	}
 	if secrets, err = s.withStored(sn, &sent, secrets, a); err != nil {

@@ -80,8 +80,8 @@ func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.T
 // proof contains data that only the order has. Without this check an agent could claim
 // any output, and the real copies would be deleted.
 func (s *session) ordered(attempt task.AttemptID, proof []byte) bool {
-	t := s.cfg.Snapshot().Task(attempt.Task)
-	if !resultOf(t, attempt) {
+	t := outputOf(s.cfg.Snapshot(), attempt)
+	if t == nil {
 		return false // the task was forgotten, so its output is not needed
 	}
 	if bytes.Equal(proof, wire.TakeProof(newOutputMove(t, "").take)) {
@@ -91,10 +91,13 @@ func (s *session) ordered(attempt task.AttemptID, proof []byte) bool {
 	return false
 }
 
-// resultOf reports whether a task's result is that attempt's.
-func resultOf(t *task.Task, attempt task.AttemptID) bool {
-	return t != nil && t.Result != nil && t.Result.Attempt == attempt.Attempt &&
-		t.Attempt(attempt.Attempt) != nil && t.Attempt(attempt.Attempt).AttemptID(t.ID) == attempt
+// outputOf returns the result of task.Task.OutputOf for an attempt, or nil if the state does not have the attempt.
+func outputOf(sn *state.Snapshot, attempt task.AttemptID) *task.Task {
+	t := sn.Task(attempt.Task).OutputOf(attempt.Attempt)
+	if t == nil || t.Attempt(attempt.Attempt) == nil || t.Attempt(attempt.Attempt).AttemptID(t.ID) != attempt {
+		return nil
+	}
+	return t
 }
 
 // settleCopy decides about a copy that no handover waits for.
@@ -118,8 +121,8 @@ func (s *session) settleCopy(ctx context.Context, attempt task.AttemptID) error 
 // It also returns the move to record.
 func (s *session) needed(attempt task.AttemptID) (state.MovedOutput, bool) {
 	sn := s.cfg.Snapshot()
-	t := sn.Task(attempt.Task)
-	if !resultOf(t, attempt) || t.Result.OutputAddr == "" {
+	t := outputOf(sn, attempt)
+	if t == nil || t.Result.OutputAddr == "" {
 		return state.MovedOutput{}, false
 	}
 	if holder := sn.Node(t.Result.Holder()); holder != nil && holder.AcceptsTasks() {
@@ -149,8 +152,8 @@ func (s *session) sendDrops() error {
 	sn := s.cfg.Snapshot()
 	var drop []task.AttemptID
 	for attempt := range s.copiesToDrop {
-		t := sn.Task(attempt.Task)
-		holds := t != nil && t.Result != nil && t.Result.Attempt == attempt.Attempt && t.Result.Holder() == s.node
+		t := sn.Task(attempt.Task).OutputOf(attempt.Attempt)
+		holds := t != nil && t.Result.Holder() == s.node
 		if !holds && s.lead.mu.handovers[attempt] == nil {
 			drop = append(drop, attempt)
 		}

@@ -207,7 +207,7 @@ func (h *handover) reviewBy(at time.Time) {
 
 // findOutputs queues the agent's outputs that were not seen before. The owners take turns, each
 // with its last finished output first. So an owner with many outputs uses up neither the time of
-// the handover nor maxOutputs before the others have had their turn.
+// the handover nor maxOutputs before the others have had their turn. The output of earlier attempts comes last.
 func (h *handover) findOutputs() (found bool) {
 	sn := h.cfg.Snapshot()
 	n := sn.Node(h.from.node)
@@ -215,10 +215,15 @@ func (h *handover) findOutputs() (found bool) {
 		return false
 	}
 	var rounds [][]*task.Task // each has at most one task of each owner
+	var earlier []*task.Task
 	turns := map[string]int{}
 	for t := range sn.Spooled() {
 		r, turn := t.Result, turns[t.Owner]
 		if r.OutputAddr == "" || r.Holder() != h.from.node || r.UsesStore() && len(r.OnlyOnAgent()) == 0 || t.Attempt(r.Attempt) == nil {
+			continue
+		}
+		if t.IsEarlier() {
+			earlier = append(earlier, t)
 			continue
 		}
 		if turn == len(rounds) {
@@ -226,7 +231,7 @@ func (h *handover) findOutputs() (found bool) {
 		}
 		rounds[turn], turns[t.Owner] = append(rounds[turn], t), turn+1
 	}
-	for _, t := range slices.Concat(rounds...) {
+	for _, t := range append(slices.Concat(rounds...), earlier...) {
 		if len(h.seen) >= maxOutputs {
 			break
 		}
@@ -315,7 +320,7 @@ func (h *handover) commit(ctx context.Context, failed *error) {
 func (h *handover) committed(batch []*outputMove) {
 	sn := h.cfg.Snapshot()
 	for _, p := range batch {
-		if t := sn.Task(p.move.Task); t != nil && t.Result.Holder() == h.from.node && t.Result.OutputAddr != "" {
+		if t := outputOf(sn, p.attemptID); t != nil && t.Result.Holder() == h.from.node && t.Result.OutputAddr != "" {
 			h.assignedBytes[p.move.To] -= p.size
 			p.failed[p.move.To]++
 			p.move.To = "" // that agent no longer accepts tasks

@@ -14,7 +14,7 @@ import (
 // answerWithin is how long an agent may take to delete output, or to show that it has it.
 const answerWithin = 5 * time.Second
 
-// Discard deletes the output of a finished task from the agent that holds it, if one does.
+// Discard deletes the output of one result of task.Task.AllOutput from the agent that holds it, if one does.
 func (r *Relay) Discard(ctx context.Context, t *task.Task) error {
 	holder := r.peers.Snapshot().Node(t.Result.Holder())
 	if t.Result.OutputAddr == "" || holder == nil || holder.Status == task.Left {
@@ -29,8 +29,12 @@ func (r *Relay) Discard(ctx context.Context, t *task.Task) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
-	for i := range t.Attempts {
-		if _, err := rpc.NewOutputClient(conn).Discard(ctx, &ecsv1.DiscardRequest{Token: wire.FromAttemptID(t.Attempts[i].AttemptID(t.ID))}); err != nil {
+	for _, a := range t.Attempts {
+		// The agent may also have earlier attempts whose output the state does not record.
+		if a.Output != nil && a.Number != t.Result.Attempt {
+			continue
+		}
+		if _, err := rpc.NewOutputClient(conn).Discard(ctx, &ecsv1.DiscardRequest{Token: wire.FromAttemptID(a.AttemptID(t.ID))}); err != nil {
 			return err
 		}
 	}

@@ -105,7 +105,7 @@ const maxResumes = 4
 // that node fails and the output has moved, it continues at the new place. If a read fails in the middle of
 // the stream, it asks the same node again, because the caller may have begun its answer.
 func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(Chunk) error) error {
-	if now := r.peers.Snapshot().Task(t.ID); now != nil {
+	if now := r.current(t); now != nil {
 		t = now
 	}
 	offset, limit, sendFailed := q.GetOffset(), q.GetLimit(), false
@@ -126,6 +126,8 @@ func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputR
 		switch st := t.Result.Stream(q.GetStream()); {
 		case st.Stored != "" && next < st.Kept:
 			return r.readStored(ctx, t, q.GetStream(), next, q.GetLimit(), send)
+		case t.Result.OutputAddr == "" && t.IsEarlier():
+			return outputLost(t, "the node that ran this attempt has not kept it")
 		case t.Result.OutputAddr == "":
 			return outputLost(t, cmp.Or(t.Result.NotStored, "the node that ran it is gone"))
 		}
@@ -145,6 +147,11 @@ func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputR
 	}
 }
 
+// current returns the newest record of the output that t describes, or nil.
+func (r *Relay) current(t *task.Task) *task.Task {
+	return r.peers.Snapshot().Task(t.ID).OutputOf(t.Result.Attempt)
+}
+
 // holderAddr returns the current address of the node that holds a finished task's output.
 // It may differ from the address in the result.
 func (r *Relay) holderAddr(result *task.Result) string {
@@ -158,7 +165,7 @@ func (r *Relay) holderAddr(result *task.Result) string {
 // may be outdated, so it is updated before the function returns nil.
 func (r *Relay) movedSince(ctx context.Context, t *task.Task) *task.Task {
 	for synced := false; ; synced = true {
-		if now := r.peers.Snapshot().Task(t.ID); now != nil && moved(t.Result, now.Result) {
+		if now := r.current(t); now != nil && moved(t.Result, now.Result) {
 			return now
 		}
 		if synced || r.peers.Sync(ctx) != nil {

@@ -5,7 +5,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// MoveOutputs records that other nodes now hold the output of finished tasks. Nothing
+// MoveOutputs records that other nodes now hold the output of ended attempts. Nothing
 // else in the results changes.
 type MoveOutputs struct {
 	Moves []MovedOutput
@@ -26,13 +26,13 @@ func (cmd MoveOutputs) apply(c *change) Outcome {
 	var out Outcome
 	for _, m := range cmd.Moves {
 		t, to := c.task(m.Task), c.node(m.To)
-		if t == nil || !heldAt(t.Result, m) || to == nil || to.OutputAddr == "" || !to.AcceptsTasks() {
+		held := t.OutputOf(m.Attempt)
+		if held == nil || !heldAt(held.Result, m) || to == nil || to.OutputAddr == "" || !to.AcceptsTasks() {
 			continue
 		}
-		next, result := *t, *t.Result
+		result := *held.Result
 		result.OutputNode, result.OutputAddr = to.ID, to.OutputAddr
-		next.Result = &result
-		c.put(t, &next)
+		c.put(t, t.WithOutput(&result))
 		out.Ended = append(out.Ended, t.ID)
 	}
 	return out
@@ -40,7 +40,7 @@ func (cmd MoveOutputs) apply(c *change) Outcome {
 
 // heldAt reports whether the result's output is where the move expects it.
 func heldAt(r *task.Result, m MovedOutput) bool {
-	return r != nil && r.Attempt == m.Attempt && r.Holder() == m.From && r.OutputAddr != "" && r.OutputAddr == m.FromAddr
+	return r.Holder() == m.From && r.OutputAddr != "" && r.OutputAddr == m.FromAddr
 }
 
 func fromMoveOutputs(c MoveOutputs) *ecsv1.MoveOutputs {

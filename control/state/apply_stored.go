@@ -6,19 +6,24 @@ import (
 	"ecs/internal/task"
 )
 
-// NoteStoredOutput records that the object store now has the streams of a finished task that were only
+// NoteStoredOutput records that the object store now has the streams of an ended attempt that were only
 // on an agent. A stream without a name was lost before it could be copied.
 type NoteStoredOutput struct {
-	Task  task.ID
-	Names map[string]string // in the store, by the name of the stream
+	Task    task.ID
+	Attempt int               // 0: that of the task's result
+	Names   map[string]string // in the store, by the name of the stream
 }
 
 func (cmd NoteStoredOutput) apply(c *change) Outcome {
 	t := c.task(cmd.Task)
-	if c.logVersion < LogVersionObjectStore || t == nil || t.Result == nil || t.Result.OutputAddr == "" || len(t.Result.OnlyOnAgent()) == 0 {
+	held := t
+	if cmd.Attempt != 0 {
+		held = t.OutputOf(cmd.Attempt)
+	}
+	if c.logVersion < LogVersionObjectStore || held == nil || held.Result == nil || !held.Result.AwaitsCopy() {
 		return Outcome{Existed: true}
 	}
-	next, result := *t, *t.Result
+	result := *held.Result
 	result.NotStored = ""
 	for _, stream := range result.OnlyOnAgent() {
 		switch name := cmd.Names[stream]; {
@@ -35,15 +40,14 @@ func (cmd NoteStoredOutput) apply(c *change) Outcome {
 	if result.NotStored != "" || !result.Stdout.Truncated && !result.Stderr.Truncated {
 		result.OutputAddr, result.OutputNode = "", ""
 	}
-	next.Result = &result
-	c.put(t, &next)
+	c.put(t, t.WithOutput(&result))
 	return Outcome{Ended: []task.ID{t.ID}}
 }
 
 // mayHaveObjects reports whether a finished task is likely to have a folder in the object store. An
 // attempt that was lost or repeated may have left objects that the record does not name.
 func mayHaveObjects(t *task.Task) bool {
-	return t.StoredFiles != nil || len(t.Attempts) > 1 ||
+	return t.StoredFiles != nil || len(t.Attempts) > 1 || len(t.Attempts) == 1 && t.Attempts[0].Output != nil ||
 		t.Result != nil && (t.Result.UsesStore() || t.Result.NotStored != "" || t.Result.Outcome.Infrastructure())
 }
 

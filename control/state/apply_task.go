@@ -210,6 +210,8 @@ func (cmd Finish) apply(c *change) Outcome {
 	if !c.retry(next, &result) {
 		next.Timings = merged(next.Timings, cmd.Timings)
 		c.finish(next, finalResult(next, result))
+	} else if c.logVersion >= logVersionEarlierOutput && t.Saved == nil && !cmd.Result.NeverStarted() {
+		next.Attempt(result.Attempt).Output = result.AsEarlier()
 	}
 	c.put(t, next)
 	return Outcome{Task: next}

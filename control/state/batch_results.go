@@ -47,9 +47,14 @@ func (r ItemRecords) Movable() ItemRecords {
 	return ItemRecords{Count: r.Count - r.stayed, Bytes: max(0, r.Bytes-r.stayedBytes)}
 }
 
-// AwaitsCopy reports whether a part of a finished task's result is only on an agent.
+// AwaitsCopy reports whether a part of a finished task's output is only on an agent.
 func AwaitsCopy(t *task.Task) bool {
-	return t.Result.OutputAddr != "" && len(t.Result.OnlyOnAgent()) > 0
+	for held := range t.AllOutput() {
+		if held.Result.AwaitsCopy() {
+			return true
+		}
+	}
+	return false
 }
 
 // MoveResults deletes the records that the leader has written to a bundle, and notes where they are now.

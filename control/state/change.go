@@ -204,6 +204,7 @@ func (c *change) add(t *task.Task) {
 	}
 	c.store(t)
 	c.addToIndexes(t)
+	c.indexSpooled(nil, t)
 }
 
 // list enters a task into the indexes by Seq, or updates its entries.
@@ -219,6 +220,7 @@ func (c *change) list(t *task.Task) {
 // put replaces a task by its changed copy.
 func (c *change) put(old, t *task.Task) {
 	c.countStored(t.Owner, StoredBytes(t)-StoredBytes(old))
+	c.indexSpooled(old, t)
 	if a, b := old.Live(), t.Live(); a != nil && b != nil && a.Node == b.Node {
 		c.on.Insert(liveKey(b.Node, t.ID), t) // no other index changes
 		c.moveDeadline(old, t)
@@ -231,6 +233,16 @@ func (c *change) put(old, t *task.Task) {
 		c.list(t)
 	}
 	c.store(t)
+}
+
+// indexSpooled updates the index for Snapshot.Spooled. Either task may be nil.
+func (c *change) indexSpooled(old, t *task.Task) {
+	if old != nil && old.Spooled() {
+		c.spooled.Remove(timeEntry{at: wire.FromTime(old.FinishedAt), seq: old.Seq})
+	}
+	if t != nil && t.Spooled() {
+		c.spooled.Insert(timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq})
+	}
 }
 
 // store makes a task available by its ID.
@@ -267,6 +279,7 @@ func (c *change) removeTask(t *task.Task) {
 // removeRecord removes a task from all indexes.
 func (c *change) removeRecord(t *task.Task) {
 	c.removeFromIndexes(t)
+	c.indexSpooled(t, nil)
 	c.accepted.Remove(seqEntry{seq: t.Seq})
 	c.owners.Remove(ownedBy(t.Owner, t.Seq))
 	if t.Key != "" {
@@ -293,9 +306,6 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.enqueue(t)
 	case t.State == task.Finished:
 		c.countRecord(t, 1)
-		if t.Result.OutputAddr != "" {
-			c.spooled.Insert(timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq})
-		}
 	default:
 		live := t.Live()
 		c.counts.Live++
@@ -330,9 +340,6 @@ func (c *change) removeFromIndexes(t *task.Task) {
 		c.dequeue(t)
 	case t.State == task.Finished:
 		c.countRecord(t, -1)
-		if t.Result.OutputAddr != "" {
-			c.spooled.Remove(timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq})
-		}
 	default:
 		live := t.Live()
 		c.counts.Live--
@@ -382,6 +389,11 @@ func Size(t *task.Task) int64 {
 	}
 	for k, v := range s.Labels { // the order does not matter to a sum
 		n += 48 + len(k) + len(v)
+	}
+	for i := range t.Attempts {
+		if o := t.Attempts[i].Output; o != nil {
+			n += 256 + len(o.Stdout.Tail) + len(o.Stderr.Tail)
+		}
 	}
 	if r := t.Result; r != nil {
 		n += 256 + len(r.Reason) + len(r.Stdout.Head) + len(r.Stderr.Head) + len(r.Stdout.Tail) + len(r.Stderr.Tail)

@@ -44,11 +44,10 @@ func (s *Store) Copied(cluster string, now time.Time, unset ...string) *Snapshot
 		c.putNode(&unreachable)
 		LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}.apply(c)
 	}
-	for t := range before.Spooled() {
-		next, result := *t, *t.Result
+	for held := range before.Spooled() {
+		t, result := c.task(held.ID), *held.Result
 		result.OutputAddr, result.OutputNode = "", ""
-		next.Result = &result
-		c.put(t, &next)
+		c.put(t, t.WithOutput(&result))
 	}
 	after, notify := c.commit()
 	s.latest.Store(after)

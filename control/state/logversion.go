@@ -32,6 +32,7 @@ const (
 	logVersionLostPrograms  = 10
 	logVersionFailedResume  = 10
 	logVersionHistory       = 10
+	logVersionEarlierOutput = 10
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task
@@ -221,6 +222,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if expire := m.GetExpire(); expire != nil && inUse < LogVersionOutages {
 		expire.Outage = ""
+	}
+	if note := m.GetNoteStoredOutput(); note != nil && inUse < logVersionEarlierOutput {
+		note.Attempt = 0
 	}
 	if token := m.GetPutToken().GetToken(); token != nil && inUse < LogVersionKeyLifetimes {
 		token.Proof = nil

@@ -273,11 +273,18 @@ func (sn *Snapshot) Pending() iter.Seq[*task.Task] {
 // WatchPending returns a channel that closes when the set of pending tasks changes, or the result of CeilingsOf.
 func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
 
-// Spooled iterates over the finished tasks whose output is partly or wholly on an agent,
-// last finished first.
+// Spooled iterates over those results of task.Task.AllOutput that are partly or wholly on an agent. The task that
+// has finished last comes first, and unfinished tasks come last.
 func (sn *Snapshot) Spooled() iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		sn.spooled.Reverse(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
+		sn.spooled.Reverse(func(p timeEntry) bool {
+			for held := range sn.bySeq(p.seq).AllOutput() {
+				if held.Result.OutputAddr != "" && !yield(held) {
+					return false
+				}
+			}
+			return true
+		})
 	}
 }
 

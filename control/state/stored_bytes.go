@@ -17,12 +17,17 @@ type Stored struct {
 
 func (a Stored) less(b Stored) bool { return a.Owner < b.Owner }
 
-// StoredBytes returns what a task keeps until its record is deleted: its output and output files,
-// wherever they are, and the files that were uploaded to the object store for it.
+// StoredBytes returns what a task keeps until its record is deleted: the output of its attempts and its output
+// files, wherever they are, and the files that were uploaded to the object store for it.
 func StoredBytes(t *task.Task) (n int64) {
 	plausible := func(size int64) int64 { return min(max(size, 0), task.MaxResult) } // an agent may report anything
 	if t.StoredFiles != nil {
 		n = plausible(t.StoredFiles.Bytes)
+	}
+	for i := range t.Attempts {
+		if o := t.Attempts[i].Output; o != nil {
+			n += plausible(o.Stdout.Kept) + plausible(o.Stderr.Kept)
+		}
 	}
 	if r := t.Result; r != nil {
 		n += plausible(r.Stdout.Kept) + plausible(r.Stderr.Kept)

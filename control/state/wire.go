@@ -95,7 +95,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 	case MoveOutputs:
 		m.Kind = &ecsv1.Command_MoveOutputs{MoveOutputs: fromMoveOutputs(c)}
 	case NoteStoredOutput:
-		m.Kind = &ecsv1.Command_NoteStoredOutput{NoteStoredOutput: &ecsv1.NoteStoredOutput{Task: string(c.Task), Names: c.Names}}
+		m.Kind = &ecsv1.Command_NoteStoredOutput{NoteStoredOutput: &ecsv1.NoteStoredOutput{
+			Task: string(c.Task), Attempt: int32(c.Attempt), Names: c.Names}}
 	case NoteStoredFiles:
 		m.Kind = &ecsv1.Command_NoteStoredFiles{NoteStoredFiles: &ecsv1.NoteStoredFiles{Of: string(c.Of), Files: wire.FromStoredFiles(&c.Files)}}
 	case NoteStore:
@@ -219,7 +220,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 	case *ecsv1.Command_MoveOutputs:
 		return toMoveOutputs(k.MoveOutputs), now, nil
 	case *ecsv1.Command_NoteStoredOutput:
-		return NoteStoredOutput{Task: task.ID(k.NoteStoredOutput.GetTask()), Names: k.NoteStoredOutput.GetNames()}, now, nil
+		note := k.NoteStoredOutput
+		return NoteStoredOutput{Task: task.ID(note.GetTask()), Attempt: int(note.GetAttempt()), Names: note.GetNames()}, now, nil
 	case *ecsv1.Command_NoteStoredFiles:
 		c := NoteStoredFiles{Of: task.ID(k.NoteStoredFiles.GetOf())}
 		if files := wire.ToStoredFiles(k.NoteStoredFiles.GetFiles()); files != nil {

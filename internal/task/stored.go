@@ -39,12 +39,17 @@ func (r *Result) Stream(name string) *Stream {
 // OnlyOnAgent returns the names of the streams that would be lost with the agent that has them.
 func (r *Result) OnlyOnAgent() (names []string) {
 	for _, name := range []string{StreamStdout, StreamStderr, StreamOutputs} {
-		if st := r.Stream(name); st.Stored == "" && st.Kept > int64(len(st.Head)) {
+		if r.Stream(name).onlyOnAgent() {
 			names = append(names, name)
 		}
 	}
 	return names
 }
+
+func (s *Stream) onlyOnAgent() bool { return s.Stored == "" && s.Kept > int64(len(s.Head)) }
+
+// AwaitsCopy reports whether an agent holds a part of the result that is nowhere else.
+func (r *Result) AwaitsCopy() bool { return r.OutputAddr != "" && len(r.OnlyOnAgent()) > 0 }
 
 // UsesStore reports whether the object store has one of the streams.
 func (r *Result) UsesStore() bool {

@@ -282,6 +282,9 @@ type Attempt struct {
 	// SourceFailed means that PassedOn is set because the image's registry or the object store was failing
 	// (BlameSource). It is recorded only in log version 10 and later.
 	SourceFailed bool
+	// Output is set if the program has run, its agent has reported its end, and the task was queued again. It is recorded
+	// only in log version 10 and later.
+	Output *AttemptOutput
 }
 
 // AttemptID returns the ID of this attempt of the given task.

@@ -95,6 +95,9 @@ func (d *download) describe(t *Task, stream string) (head []byte, err error) {
 		return nil, nil
 	case stream != OutputsTar:
 		d.call = call{method: http.MethodGet, path: taskPath(t.ID) + "/output", query: url.Values{"stream": {stream}}}
+		if kept.Attempt > 0 {
+			d.call.query.Set("attempt", strconv.Itoa(kept.Attempt))
+		}
 		d.size, d.sha256 = kept.Kept, kept.SHA256
 		return kept.Content()
 	case t.Outputs == nil:

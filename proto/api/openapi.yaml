@@ -348,6 +348,12 @@ paths:
           in: query
           description: The stream to read.
           schema: {enum: [stdout, stderr], default: stdout}
+        - name: attempt
+          in: query
+          description: |
+            The number of the attempt to read, instead of the last one. An earlier attempt is read like a finished task.
+            The response is 404 if the task has no such attempt, and 410 if its output is gone. It cannot be used with `follow`.
+          schema: {type: integer, minimum: 1}
         - name: follow
           in: query
           description: Keeps the response open until the task has finished.
@@ -4142,6 +4148,7 @@ components:
         tail: {type: string, description: 'The end of a truncated stream, at most 4 KiB. The field is absent in lists and events.'}
         tail_encoding: {type: string, enum: [utf-8, base64], description: 'How `tail` is encoded. The field is absent if there is no tail.'}
         tail_offset: {type: integer, minimum: 0, description: 'The offset in the program''s output at which `tail` begins. The bytes between `kept` and this offset are lost.'}
+        attempt: {type: integer, minimum: 1, description: 'The number of the attempt, if the stream belongs to an element of `attempts`. Such a stream has no `data`, and its `tail` has at most 512 bytes.'}
 
     Outputs:
       type: object
@@ -4186,13 +4193,15 @@ components:
         started: {type: string, format: date-time, description: 'When the program started, by the agent''s clock. The field is absent if no start was reported.'}
         ended: {type: string, format: date-time, description: 'When the end was recorded, by the leader''s clock. The field is absent until then.'}
         retry_at: {type: string, format: date-time, description: The earliest time of the next attempt after the program failed}
+        stdout: {$ref: '#/components/schemas/Stream', description: 'Present if the task was queued again after this attempt, and the cluster has recorded its output. `GET /v2/tasks/{id}/output?attempt=N` returns the bytes.'}
+        stderr: {$ref: '#/components/schemas/Stream', description: The same for stderr}
 
     Times:
       type: object
-      description: The durations of the task's steps, in milliseconds. Each duration is measured with a single clock. A duration that the responding node cannot know is absent.
+      description: The durations of the task's steps, in milliseconds. Each duration is measured with a single clock. A duration that the responding node cannot know is absent. After a retry, `backoff_ms` has the pauses before the retries, `earlier_ms` has the rest of the time until the task was last queued, and the later steps are those of the last attempt.
       additionalProperties: {type: number, minimum: 0}
       propertyNames:
-        enum: [accepted_ms, committed_ms, queued_ms, placed_ms, assigned_ms, image_ms, create_ms, start_ms, run_ms, output_ms, reported_ms, recorded_ms, transfer_ms, answered_ms, total_ms]
+        enum: [accepted_ms, committed_ms, earlier_ms, backoff_ms, queued_ms, placed_ms, assigned_ms, image_ms, create_ms, start_ms, run_ms, output_ms, reported_ms, recorded_ms, transfer_ms, answered_ms, total_ms]
 
     Spec:
       type: object

@@ -362,6 +362,8 @@ type Stream struct {
 	TailEncoding string `json:"tail_encoding,omitempty"` // as Encoding
 	Tail         string `json:"tail,omitempty"`
 	TailOffset   int64  `json:"tail_offset,omitempty"`
+	// Attempt is set in the streams of an Attempt, and is its number. Their Tail has at most 512 bytes.
+	Attempt int `json:"attempt,omitempty"`
 }
 
 // Usage is what a program and its children have used.
@@ -450,6 +452,10 @@ type Attempt struct {
 	Saved bool `json:"saved,omitempty"`
 	// PassedOn means that the program never started, and that the task was queued for another node. That costs no retry.
 	PassedOn bool `json:"passed_on,omitempty"`
+	// Stdout and Stderr are set if the task was queued again after this attempt, and the cluster has recorded the attempt's
+	// output. They have no Data. Task.OfAttempt leads to the bytes.
+	Stdout *Stream `json:"stdout,omitempty"`
+	Stderr *Stream `json:"stderr,omitempty"`
 }
 
 // TaskList is one page of tasks, newest first.

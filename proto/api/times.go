@@ -5,6 +5,8 @@ package api
 type Times struct {
 	Accepted  *float64 `json:"accepted_ms,omitempty"`  // request read until proposed
 	Committed *float64 `json:"committed_ms,omitempty"` // proposed until committed
+	Earlier   *float64 `json:"earlier_ms,omitempty"`   // earlier attempts, and their waits for a node or a resume
+	Backoff   *float64 `json:"backoff_ms,omitempty"`   // pauses before retries
 	Queued    *float64 `json:"queued_ms,omitempty"`    // until a node was chosen
 	Placed    *float64 `json:"placed_ms,omitempty"`    // until the placement was committed
 	Assigned  *float64 `json:"assigned_ms,omitempty"`  // until the attempt was sent to the agent

@@ -158,3 +158,18 @@ func TestFollowShowsOutputAsItAppears(t *testing.T) {
 		t.Errorf("got %q %v, want the second line", rest, err)
 	}
 }
+
+func TestTheOutputOfFailedAttemptsCanBeRead(t *testing.T) {
+	t.Parallel()
+	s := sharedCluster(t).Script(t, `id=$(ecsctl run -d --retry-program 2 --backoff 100ms --max-output 1KiB -l $GROUP $IMAGE sh -c '
+echo out $ECS_ATTEMPT
+if [ $ECS_ATTEMPT = 2 ]; then i=0; while [ $i -lt 400 ]; do echo noise >&2; i=$((i+1)); done; fi
+if [ $ECS_ATTEMPT != 3 ]; then echo FATAL $ECS_ATTEMPT >&2; exit 3; fi')
+ecsctl wait $id
+for n in 1 3; do ecsctl logs --attempt $n $id 2>&1; done
+ecsctl logs --attempt 2 --stream stderr --tail 1 $id 2>&1
+ecsctl tasks show $id | grep -o -e '^  FATAL .*' -e ' backoff '
+ecsctl logs --attempt 4 $id; echo $?`)
+	s.Prints(t, "0\nout 1\nFATAL 1\nout 3\nFATAL 2\n  FATAL 1\n  FATAL 2\n backoff \n1\n")
+	says(t, s, "it has had 3", 1)
+}

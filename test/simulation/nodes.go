@@ -253,6 +253,7 @@ func (n *Control) Restart() {
 // the end of the agent's process. The disk also survives a reboot.
 type Agent struct {
 	process
+	spool   *spool.Spool
 	c       *Cluster
 	host    *memnet.Host
 	zone    string
@@ -300,6 +301,7 @@ func (a *Agent) Start() {
 	if err != nil {
 		c.T.Fatalf("spool of %s: %v", h.Name(), err)
 	}
+	a.spool = files
 	l, err := h.Listen(outputPort)
 	if err != nil {
 		c.T.Fatalf("listen on %s: %v", h.Name(), err)

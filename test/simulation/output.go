@@ -67,3 +67,9 @@ func (c *Cluster) Agent(id task.NodeID) *Agent {
 func (c *Cluster) SlowBetween(a, b *Agent, d time.Duration) {
 	c.Net.Delay(a.host.Name(), b.host.Name(), d, 0)
 }
+
+// SpoolBytes returns how much output the agent has on its disk.
+func (a *Agent) SpoolBytes() int64 {
+	_, disk := a.spool.Usage()
+	return disk
+}

@@ -19,20 +19,24 @@ import (
 )
 
 func tasksLogs(e *cli.Env) *cobra.Command {
-	var follow bool
-	var only string
-	var lines int
+	var o output.LogsOptions
 	c := &cobra.Command{Use: "logs ID", Short: "Print a task's output: its stdout on stdout, its stderr on stderr",
 		Long: "Print a task's output: its stdout on stdout, its stderr on stderr. If a part of it was not kept or\n" +
 			"can't be reached, the command prints the rest, says what is missing, and exits with 1.",
-		Example: "  ecsctl tasks logs --follow 01j8zk5m7q"}
+		Example: "  ecsctl tasks logs --follow 01j8zk5m7q\n  ecsctl tasks logs --attempt 1 01j8zk5m7q"}
 	find := TakesTasks(e, c, true)
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "follow the output until the task has finished")
-	c.Flags().StringVar(&only, "stream", "", "only `STREAM`: stdout or stderr")
-	c.Flags().IntVarP(&lines, "tail", "n", output.AllLines, "only the last `N` lines of each stream; -1: all")
-	c.PreRunE = func(*cobra.Command, []string) error {
-		if only != "" && only != api.Stdout && only != api.Stderr {
-			return cli.Usagef("--stream %q: want %s or %s", only, api.Stdout, api.Stderr)
+	c.Flags().BoolVarP(&o.Follow, "follow", "f", false, "follow the output until the task has finished")
+	c.Flags().StringVar(&o.Stream, "stream", "", "only `STREAM`: stdout or stderr")
+	c.Flags().IntVarP(&o.Lines, "tail", "n", output.AllLines, "only the last `N` lines of each stream; -1: all")
+	c.Flags().IntVar(&o.Attempt, "attempt", 0, "the output of attempt `N`, counted from 1, instead of the last attempt")
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		switch {
+		case o.Stream != "" && o.Stream != api.Stdout && o.Stream != api.Stderr:
+			return cli.Usagef("--stream %q: want %s or %s", o.Stream, api.Stdout, api.Stderr)
+		case c.Flags().Changed("attempt") && o.Attempt < 1:
+			return cli.Usagef("--attempt %d: attempts are counted from 1, and `ecsctl tasks show` lists them", o.Attempt)
+		case o.Attempt > 0 && o.Follow:
+			return cli.Usagef("--follow continues with later attempts, so it can't be used with --attempt")
 		}
 		return nil
 	}
@@ -41,11 +45,11 @@ func tasksLogs(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if follow {
+		if o.Follow {
 			sayIfPaused(ctx, e.Console, client, ids[0])
 		}
 		p := output.NewPrinter(e.Console, client)
-		if err := p.Logs(ctx, ids[0], only, lines, follow); err != nil {
+		if err := p.Logs(ctx, ids[0], o); err != nil {
 			return fmt.Errorf("output of task %s: %w", ids[0], cli.WithListHint(err, cli.ListsTasks))
 		}
 		if p.Incomplete() {

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -53,7 +52,7 @@ func tasksShow(e *cli.Env) *cobra.Command {
 				}
 				nameNodes(shown)
 				AddRefusals(ctx, client.Sandbox(id), &shown[0], time.Time{})
-				err = showTask(e.Stdout, &shown[0], time.Now())
+				err = showTask(e.Stdout, &shown[0], endsOfStderr(ctx, client, task), time.Now())
 			}
 			if err != nil {
 				return err
@@ -76,7 +75,7 @@ func Inspect(e *cli.Env) *cobra.Command {
 }
 
 // showTask prints the details of a task.
-func showTask(w io.Writer, t *api.Task, now time.Time) error {
+func showTask(w io.Writer, t *api.Task, ends []stderrEnd, now time.Time) error {
 	s := cli.NewSheet(w)
 	s.Line("Task", t.ID)
 	s.Line("Batch", t.Batch)
@@ -125,11 +124,8 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	if err := showRefused(w, t.RefusedHosts, now); err != nil {
 		return err
 	}
-	if len(t.Attempts) > 0 {
-		fmt.Fprintln(w, "\nAttempts:")
-		if err := attemptTable(t.Attempts, now).Print(w); err != nil {
-			return err
-		}
+	if err := showAttempts(w, t, ends); err != nil {
+		return err
 	}
 	return showTimings(w, t)
 }
@@ -303,18 +299,6 @@ func showOutputs(s cli.Sheet, t *api.Task) {
 	s.Line("Missing outputs", strings.Join(o.Missing, ", "))
 }
 
-func attemptTable(attempts []api.Attempt, now time.Time) *cli.Table {
-	t := cli.NewTable("NUMBER", "NODE", "ZONE", "OUTCOME", "EXIT", "PLACED", "STARTED", "ENDED", "REASON")
-	for _, a := range attempts {
-		if a.Saved {
-			a.Outcome = "saved"
-		}
-		t.Add(strconv.Itoa(a.Number), a.Node, a.Zone, cmp.Or(a.Outcome, "live"), codeText(a.ExitCode),
-			cli.Age(a.Placed, now), cli.Age(a.Started, now), cli.Age(a.Ended, now), hint.WithoutFields(a.Reason))
-	}
-	return t
-}
-
 // showTimings prints the durations of the task's steps in chronological order.
 func showTimings(w io.Writer, t *api.Task) error {
 	if t.Times == nil {
@@ -328,6 +312,8 @@ func showTimings(w io.Writer, t *api.Task) error {
 	}{
 		{b.Accepted, "accepted", "request read until proposed"},
 		{b.Committed, "committed", "until the task was committed"},
+		{b.Earlier, "earlier", "earlier attempts, and their waits for a node or a resume"},
+		{b.Backoff, "backoff", "pauses before retries"},
 		{b.Queued, "queued", "until a node was chosen"},
 		{b.Placed, "placed", "until the placement was committed"},
 		{b.Assigned, "assigned", "until it was sent to the node"},

@@ -39,7 +39,7 @@ func TestShownTaskSaysWhyItWaitsAndWhereItsTimeWent(t *testing.T) {
 		Stdout: &api.Stream{Bytes: 5 << 20, Kept: 1 << 20, Truncated: true},
 		Spec:   api.Spec{Image: "x:1", Command: []string{"sh", "-c", "a b"}, Labels: map[string]string{"b": "2", "a": "1"}}}
 	var out bytes.Buffer
-	if err := showTask(&out, task, time.Now()); err != nil {
+	if err := showTask(&out, task, nil, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`0 of 3 nodes\n can`, "Queue position:", "3.25", "12.50", "node_lost", "the first 1.0 MiB kept", `sh -c "a b"`, "a=1, b=2"} {
@@ -57,7 +57,7 @@ func TestShownTaskSaysWhatTheObjectStoreHas(t *testing.T) {
 		"truncated; the limit is 5GiB":              {Outputs: &api.Outputs{Truncated: true}, Spec: api.Spec{MaxOutputs: 5 << 30}},
 	} {
 		var out bytes.Buffer
-		if err := showTask(&out, &task, time.Now()); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+		if err := showTask(&out, &task, nil, time.Now()); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestPeopleSeeWhoSubmittedATask(t *testing.T) {
 		"Submitted by: " + id:                      {Owner: id},
 	} {
 		var out bytes.Buffer
-		err := showTask(&out, &task, time.Now())
+		err := showTask(&out, &task, nil, time.Now())
 		if err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)
 		}

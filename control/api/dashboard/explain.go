@@ -233,9 +233,13 @@ func (r taskRow) errorLine(stdout, stderr []byte) string {
 	if r.Outcome != api.OutcomeExited || !r.Failed() {
 		return ""
 	}
-	const searched = 4 << 10
+	return errorLineIn(stdout, stderr)
+}
+
+// errorLineIn is errorLine for output of any attempt that has failed.
+func errorLineIn(stdout, stderr []byte) string {
 	lines := func(b []byte) []string {
-		return strings.Split(strings.TrimSpace(terminal.Plain(string(b[max(0, len(b)-searched):]))), "\n")
+		return strings.Split(strings.TrimSpace(terminal.Plain(string(b[max(0, len(b)-quotedBytes):]))), "\n")
 	}
 	candidates := lines(stderr)
 	last := strings.TrimSpace(candidates[len(candidates)-1])

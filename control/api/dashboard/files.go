@@ -115,7 +115,12 @@ func download(t *request, name string, send func() error) error {
 
 func downloadStream(t *request) error {
 	stream := cmp.Or(t.r.URL.Query().Get("stream"), api.Stdout)
-	return download(t, t.id+"."+stream, func() error { return t.v.Pass(t.subject("tasks") + "/output?stream=" + url.QueryEscape(stream)) })
+	name, query := t.id+"."+stream, url.Values{"stream": {stream}}
+	if attempt := t.r.URL.Query().Get("attempt"); attempt != "" {
+		name = t.id + "." + attempt + "." + stream
+		query.Set("attempt", attempt)
+	}
+	return download(t, name, func() error { return t.v.Pass(t.subject("tasks") + "/output?" + query.Encode()) })
 }
 
 func downloadArchive(t *request) error {

@@ -36,8 +36,9 @@ type pane struct {
 	Searched       int64  // how many bytes were searched, if the stream is too long to search all of it
 	Fault          string // why output is missing
 
-	end    []byte     // the last bytes of the stream, if they are known
-	resume url.Values // query parameters with which the next refresh skips output that is no longer shown
+	attempt int        // 0 unless the stream is that of an earlier attempt
+	end     []byte     // the last bytes of the stream, if they are known
+	resume  url.Values // query parameters with which the next refresh skips output that is no longer shown
 }
 
 // line is one line of output.
@@ -55,7 +56,10 @@ type span struct {
 // readPane reads the part of a stream that the request asks for.
 func readPane(ctx context.Context, t *request, task *api.Task, name string, stored *api.Stream) *pane {
 	p, q := &pane{Name: name, end: inlineEnd(stored)}, t.r.URL.Query()
-	s := streamReader{t.v, t.subject("tasks") + "/output?stream=" + name, stored}
+	s := newStreamReader(t, name, stored)
+	if stored != nil {
+		p.attempt = stored.Attempt
+	}
 	if find := q.Get("find"); find != "" {
 		p.search(ctx, s, find)
 	} else if at, err := strconv.ParseUint(q.Get(name), 10, 62); err == nil {
@@ -177,7 +181,9 @@ func (p *pane) show(s streamReader, w *window, at int64, before, after int) {
 }
 
 // Around returns the URL of the lines around an offset.
-func (p *pane) Around(offset int64) string { return fmt.Sprintf("?%s=%d#%[1]s-%[2]d", p.Name, offset) }
+func (p *pane) Around(offset int64) string {
+	return fmt.Sprintf("?%s=%d%s#%[1]s-%[2]d", p.Name, offset, attemptParameter(p.attempt))
+}
 
 // firstLine returns the first line of b with its end, if it has one. A carriage return ends a line, too,
 // because the page shows each state of a progress bar on a line of its own.

@@ -19,6 +19,15 @@ type streamReader struct {
 	stored *api.Stream // nil while the task has not finished
 }
 
+// newStreamReader returns the reader for a stream of the page's task, or of one of its earlier attempts.
+func newStreamReader(t *request, name string, stored *api.Stream) streamReader {
+	s := streamReader{caller: t.v, target: t.subject("tasks") + "/output?stream=" + name, stored: stored}
+	if stored != nil {
+		s.target += attemptParameter(stored.Attempt)
+	}
+	return s
+}
+
 // copy writes the bytes in [from, to) to w. For a running task it ignores the upper bound.
 func (s streamReader) copy(ctx context.Context, w io.Writer, from, to int64) error {
 	if s.stored == nil {
@@ -34,9 +43,9 @@ func (s streamReader) copy(ctx context.Context, w io.Writer, from, to int64) err
 	return s.caller.Read(ctx, s.target, from, to-from, w)
 }
 
-// head returns the beginning of a finished stream, which the control nodes have.
+// head returns the beginning of a finished stream, which the control nodes have except for earlier attempts.
 func (s streamReader) head() []byte {
-	if s.stored == nil {
+	if s.stored == nil || s.stored.Attempt > 0 {
 		return nil
 	}
 	b, _ := s.stored.Content() // can't fail, because the API has just encoded the content

@@ -35,6 +35,8 @@ type taskView struct {
 	Own      bool // operators cannot pause, resume or link to the sandboxes of others
 	Find     string
 	Panes    []*pane
+	Shown    *api.Task // the task, or the earlier attempt whose output the panes have
+	Earlier  []earlierAttempt
 	Files    fileList
 	Hosts    *hostsView // nil unless it has a list of hosts
 	Timings  *waterfall
@@ -65,9 +67,21 @@ func taskPage(t *request) error {
 			v.SickNode = n
 		}
 	}
+	var err error
+	if v.Shown, err = shownAttempt(t, &v.Task); err != nil {
+		return err
+	}
 	v.readHosts(t)
 	live := v.readOutput(t)
 	return t.render(http.StatusOK, "task", page{Title: cmp.Or(v.Name(), "Task "+v.ID), Nav: "tasks", Live: live, Data: v})
+}
+
+// ShownAttempt returns the number of the earlier attempt whose output the page shows, or 0 for the task's own output.
+func (v *taskView) ShownAttempt() int {
+	if v.Shown == &v.Task {
+		return 0
+	}
+	return v.Shown.LastAttempt()
 }
 
 // readOutput adds what the task's agent has. It returns the address of the page's next update, if any.
@@ -78,14 +92,17 @@ func (v *taskView) readOutput(t *request) (live string) {
 	}
 	ctx, cancel := context.WithTimeout(t.r.Context(), timeout)
 	defer cancel()
-	stdout, stderr := readPane(ctx, t, &v.Task, api.Stdout, v.Stdout), readPane(ctx, t, &v.Task, api.Stderr, v.Stderr)
-	v.Quote = v.errorLine(stdout.end, stderr.end)
+	stdout, stderr := readPane(ctx, t, v.Shown, api.Stdout, v.Shown.Stdout), readPane(ctx, t, v.Shown, api.Stderr, v.Shown.Stderr)
+	if v.ShownAttempt() == 0 {
+		v.Quote = v.errorLine(stdout.end, stderr.end)
+	}
 	v.Panes = []*pane{stdout, stderr}
-	if len(stderr.Lines) > 0 && (v.Failed() || len(stdout.Lines) == 0) {
+	if len(stderr.Lines) > 0 && (v.Failed() || v.ShownAttempt() > 0 || len(stdout.Lines) == 0) {
 		v.Panes = []*pane{stderr, stdout}
 	}
 	v.Files = listFiles(ctx, t, v.Outputs, maxEntries)
-	if v.Finished() || !stdout.AtEnd || !stderr.AtEnd {
+	v.Earlier = readEarlierAttempts(ctx, t, &v.Task)
+	if v.Shown.Finished() || !stdout.AtEnd || !stderr.AtEnd {
 		return ""
 	}
 	return t.with(stdout.resume, stderr.resume)

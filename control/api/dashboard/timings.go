@@ -29,6 +29,8 @@ func waterfallOf(t *api.Times) *waterfall {
 	}{
 		{"accepted", "reading the request", "", t.Accepted},
 		{"committed", "writing it to the disks of a majority", "", t.Committed},
+		{"earlier", "earlier attempts, and their waits for a node or a resume", "", t.Earlier},
+		{"backoff", "pauses before retries", "", t.Backoff},
 		{"queued", "waiting for a node", "", t.Queued},
 		{"placed", "committing the choice of the node", "", t.Placed},
 		{"assigned", "sending the task to the node", "", t.Assigned},

@@ -58,6 +58,9 @@ func (h *Resource) raw(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	if t, err = h.chooseAttempt(r, t, follow); err != nil {
+		return err
+	}
 	r.RemoveDeadline()
 	w.Header().Set("Content-Type", "application/octet-stream")
 	switch {

@@ -53,7 +53,7 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "DELETE", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.remove},
 		{Method: "POST", Path: "/v2/tasks/:id/cancel", Role: access.Run, Handle: h.cancel, Query: "grace wait max_inline"},
 		{Method: "POST", Path: "/v2/tasks/:id/deadline", Role: access.Run, Handle: h.moveDeadline, Body: route.UpTo(1 << 10)},
-		{Method: "GET", Path: "/v2/tasks/:id/output", Role: access.Read, Handle: h.raw, Query: "stream follow offset"},
+		{Method: "GET", Path: "/v2/tasks/:id/output", Role: access.Read, Handle: h.raw, Query: "stream follow offset attempt"},
 		{Method: "GET", Path: "/v2/tasks/:id/outputs", Role: access.Read, Handle: h.archive},
 		{Method: "GET", Path: "/v2/tasks/:id/events", Role: access.Read, Handle: h.events, NoHead: true},
 		{Method: "GET", Path: "/v2/tasks/:id/attach", Role: access.Run, Handle: h.attach, Query: "stdout stderr stdin attempt writer", NoHead: true, Audit: route.AuditAlways},
@@ -215,9 +215,11 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	removed := api.RemovedTask{ID: string(t.ID), FreedBytes: state.StoredBytes(t)}
-	if err := h.Discard(context.WithoutCancel(r.Context()), t); err != nil {
-		h.Log.WarnContext(r.Context(), "an agent keeps the output of a deleted task until its retention ends", "task", t.ID, "err", err)
-		removed.LeftOnAgent = true
+	for held := range t.AllOutput() {
+		if err := h.Discard(context.WithoutCancel(r.Context()), held); err != nil {
+			h.Log.WarnContext(r.Context(), "an agent keeps the output of a deleted task until its retention ends", "task", t.ID, "err", err)
+			removed.LeftOnAgent = true
+		}
 	}
 	route.NoteHeldResults(w, h.State.Snapshot(), t.ID)
 	return route.WriteJSON(w, http.StatusOK, removed)

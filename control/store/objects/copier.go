@@ -51,7 +51,13 @@ type Copier struct {
 
 	mu      sync.Mutex
 	waiting int
-	retries map[task.ID]retry // of the results whose copy has failed
+	retries map[outputID]retry // of the results whose copy has failed
+}
+
+// outputID names the output of one attempt.
+type outputID struct {
+	task    task.ID
+	attempt int
 }
 
 // retry says when a copy is tried again. Each try may leave objects behind, so the pauses grow.
@@ -101,21 +107,22 @@ func (c *Copier) Run(ctx context.Context) error {
 	}
 }
 
-// find counts the results that are only on an agent, and returns the tasks that are due for a copy. The oldest task comes first, because an
+// find counts the results that are only on an agent, and returns those that are due for a copy. The oldest task comes first, because an
 // agent with a full spool drops the oldest result first.
-func (c *Copier) find() (due []task.ID) {
-	sn, waiting, retries := c.state.Snapshot(), 0, make(map[task.ID]retry)
+func (c *Copier) find() (due []outputID) {
+	sn, waiting, retries := c.state.Snapshot(), 0, make(map[outputID]retry)
 	for t := range sn.Spooled() {
 		if !c.holderIsThere(t) || len(t.Result.OnlyOnAgent()) == 0 {
 			continue
 		}
 		waiting++
-		again, failed := c.retries[t.ID] // no copy is in progress, so nothing changes the map
+		id := outputID{t.ID, t.Result.Attempt}
+		again, failed := c.retries[id] // no copy is in progress, so nothing changes the map
 		if failed {
-			retries[t.ID] = again
+			retries[id] = again
 		}
 		if time.Until(again.at) <= 0 {
-			due = append(due, t.ID)
+			due = append(due, id)
 		}
 	}
 	slices.Reverse(due)
@@ -126,12 +133,12 @@ func (c *Copier) find() (due []task.ID) {
 }
 
 // copy copies one result to the store, and records the outcome.
-func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
-	t := c.state.Snapshot().Task(id)
+func (c *Copier) copy(ctx context.Context, at *setting, id outputID) {
+	t := c.state.Snapshot().Task(id.task).OutputOf(id.attempt)
 	if t == nil {
 		return
 	}
-	log := c.log.With("task", id, "cid", t.CID, "owner", t.Owner)
+	log := c.log.With("task", t.ID, "attempt", id.attempt, "cid", t.CID, "owner", t.Owner)
 	err := c.copyStreams(ctx, at, t, log)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,7 +162,7 @@ func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
 
 func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log *slog.Logger) error {
 	folder := folderIn(at.store, c.state.Snapshot(), t.ID)
-	cmd := state.NoteStoredOutput{Task: t.ID, Names: make(map[string]string)}
+	cmd := state.NoteStoredOutput{Task: t.ID, Attempt: t.Result.Attempt, Names: make(map[string]string)}
 	for _, stream := range t.Result.OnlyOnAgent() {
 		switch name, err := c.copyStream(ctx, folder, t, stream); {
 		case err == nil:
@@ -174,7 +181,8 @@ func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log
 		return err
 	}
 	// The agent would keep its copy of an item for a week, and further items need the room.
-	if now := c.state.Snapshot().Task(t.ID); t.Batch != "" && (now == nil || now.Result.OutputAddr == "") {
+	now := c.state.Snapshot().Task(t.ID).OutputOf(t.Result.Attempt)
+	if t.Batch != "" && (now == nil || now.Result.OutputAddr == "") {
 		if err := c.agents.Discard(ctx, t); err != nil {
 			log.Debug("an agent keeps its copy of a stored result", "err", err)
 		}

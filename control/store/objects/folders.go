@@ -89,14 +89,16 @@ func storedStreams(sn *state.Snapshot) iter.Seq[storedStream] {
 	}
 }
 
-// resultStreams returns the streams of a task's result that are in the store. t may be nil or unfinished.
+// resultStreams returns the streams of a task's result and earlier attempts that are in the store. t may be nil or unfinished.
 func resultStreams(t *task.Task) (streams []storedStream) {
-	if t == nil || t.Result == nil {
+	if t == nil {
 		return nil
 	}
-	for _, kind := range []string{task.StreamStdout, task.StreamStderr, task.StreamOutputs} {
-		if st := t.Result.Stream(kind); st.Stored != "" {
-			streams = append(streams, storedStream{t.ID, st.Stored, st.Kept})
+	for held := range t.AllOutput() {
+		for _, kind := range []string{task.StreamStdout, task.StreamStderr, task.StreamOutputs} {
+			if st := held.Result.Stream(kind); st.Stored != "" {
+				streams = append(streams, storedStream{t.ID, st.Stored, st.Kept})
+			}
 		}
 	}
 	return streams

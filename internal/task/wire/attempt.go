@@ -25,6 +25,7 @@ func FromAttempt(a task.Attempt) *ecsv1.Attempt {
 		PassedOn:  a.PassedOn,
 
 		SourceFailed: a.SourceFailed,
+		Output:       fromAttemptOutput(a.Output),
 	}
 }
 
@@ -46,7 +47,23 @@ func ToAttempt(m *ecsv1.Attempt) task.Attempt {
 		PassedOn:  m.GetPassedOn(),
 
 		SourceFailed: m.GetSourceFailed(),
+		Output:       toAttemptOutput(m.GetOutput()),
 	}
+}
+
+func fromAttemptOutput(o *task.AttemptOutput) *ecsv1.AttemptOutput {
+	if o == nil {
+		return nil
+	}
+	return &ecsv1.AttemptOutput{Stdout: FromStream(o.Stdout), Stderr: FromStream(o.Stderr), OutputAddr: o.OutputAddr, OutputNode: string(o.OutputNode)}
+}
+
+func toAttemptOutput(m *ecsv1.AttemptOutput) *task.AttemptOutput {
+	if m == nil {
+		return nil
+	}
+	return &task.AttemptOutput{Stdout: ToStream(m.GetStdout()), Stderr: ToStream(m.GetStderr()),
+		OutputAddr: m.GetOutputAddr(), OutputNode: task.NodeID(m.GetOutputNode())}
 }
 
 // FromResult returns the message of a result.

@@ -2058,6 +2058,7 @@ type Attempt struct {
 	RetryAt       int64                  `protobuf:"varint,12,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`                // when the next attempt may be placed; 0: at once, or there is none
 	PassedOn      bool                   `protobuf:"varint,13,opt,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"`             // since log version 9: its program never started, and the task was queued for another node
 	SourceFailed  bool                   `protobuf:"varint,14,opt,name=source_failed,json=sourceFailed,proto3" json:"source_failed,omitempty"` // since log version 10: it was passed on because the source of its image failed
+	Output        *AttemptOutput         `protobuf:"bytes,15,opt,name=output,proto3" json:"output,omitempty"`                                  // since log version 10: of an attempt after which the task was queued again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2190,6 +2191,82 @@ func (x *Attempt) GetSourceFailed() bool {
 	return false
 }
 
+func (x *Attempt) GetOutput() *AttemptOutput {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+// AttemptOutput says where the output of an earlier attempt is. Its streams have no heads.
+type AttemptOutput struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stdout        *Stream                `protobuf:"bytes,1,opt,name=stdout,proto3" json:"stdout,omitempty"`
+	Stderr        *Stream                `protobuf:"bytes,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	OutputAddr    string                 `protobuf:"bytes,3,opt,name=output_addr,json=outputAddr,proto3" json:"output_addr,omitempty"`
+	OutputNode    string                 `protobuf:"bytes,4,opt,name=output_node,json=outputNode,proto3" json:"output_node,omitempty"` // empty: the attempt's node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AttemptOutput) Reset() {
+	*x = AttemptOutput{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttemptOutput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttemptOutput) ProtoMessage() {}
+
+func (x *AttemptOutput) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttemptOutput.ProtoReflect.Descriptor instead.
+func (*AttemptOutput) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *AttemptOutput) GetStdout() *Stream {
+	if x != nil {
+		return x.Stdout
+	}
+	return nil
+}
+
+func (x *AttemptOutput) GetStderr() *Stream {
+	if x != nil {
+		return x.Stderr
+	}
+	return nil
+}
+
+func (x *AttemptOutput) GetOutputAddr() string {
+	if x != nil {
+		return x.OutputAddr
+	}
+	return ""
+}
+
+func (x *AttemptOutput) GetOutputNode() string {
+	if x != nil {
+		return x.OutputNode
+	}
+	return ""
+}
+
 type Result struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Outcome     string                 `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
@@ -2221,7 +2298,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2310,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[17]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2323,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{17}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Result) GetOutcome() string {
@@ -2408,7 +2485,7 @@ type RefusedHost struct {
 
 func (x *RefusedHost) Reset() {
 	*x = RefusedHost{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2497,7 @@ func (x *RefusedHost) String() string {
 func (*RefusedHost) ProtoMessage() {}
 
 func (x *RefusedHost) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[18]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2510,7 @@ func (x *RefusedHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedHost.ProtoReflect.Descriptor instead.
 func (*RefusedHost) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{18}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RefusedHost) GetHost() string {
@@ -2469,7 +2546,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2558,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[19]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2571,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{19}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -2545,7 +2622,7 @@ type Outputs struct {
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2634,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[20]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2647,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{20}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Outputs) GetBytes() int64 {
@@ -2646,7 +2723,7 @@ type LeftOut struct {
 
 func (x *LeftOut) Reset() {
 	*x = LeftOut{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2735,7 @@ func (x *LeftOut) String() string {
 func (*LeftOut) ProtoMessage() {}
 
 func (x *LeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[21]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2748,7 @@ func (x *LeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftOut.ProtoReflect.Descriptor instead.
 func (*LeftOut) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{21}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LeftOut) GetPath() string {
@@ -2703,7 +2780,7 @@ type Stream struct {
 
 func (x *Stream) Reset() {
 	*x = Stream{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2792,7 @@ func (x *Stream) String() string {
 func (*Stream) ProtoMessage() {}
 
 func (x *Stream) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[22]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2805,7 @@ func (x *Stream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stream.ProtoReflect.Descriptor instead.
 func (*Stream) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{22}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Stream) GetHead() []byte {
@@ -2801,7 +2878,7 @@ type Bill struct {
 
 func (x *Bill) Reset() {
 	*x = Bill{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2890,7 @@ func (x *Bill) String() string {
 func (*Bill) ProtoMessage() {}
 
 func (x *Bill) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[23]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2903,7 @@ func (x *Bill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bill.ProtoReflect.Descriptor instead.
 func (*Bill) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{23}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Bill) GetAccepted() int64 {
@@ -2945,7 +3022,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3034,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[24]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3047,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{24}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Node) GetId() string {
@@ -3110,7 +3187,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3199,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3212,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{25}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetAside) GetOwner() string {
@@ -3211,7 +3288,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3300,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3313,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{26}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Entry) GetCommands() []*Command {
@@ -3338,7 +3415,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3350,7 +3427,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3363,7 +3440,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{27}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Command) GetNow() int64 {
@@ -4528,7 +4605,7 @@ type UseRules struct {
 
 func (x *UseRules) Reset() {
 	*x = UseRules{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4617,7 @@ func (x *UseRules) String() string {
 func (*UseRules) ProtoMessage() {}
 
 func (x *UseRules) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4630,7 @@ func (x *UseRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseRules.ProtoReflect.Descriptor instead.
 func (*UseRules) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{28}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UseRules) GetRules() uint32 {
@@ -4585,7 +4662,7 @@ type Submit struct {
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4597,7 +4674,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4610,7 +4687,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{29}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Submit) GetTask() *Task {
@@ -4653,7 +4730,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4665,7 +4742,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4678,7 +4755,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{30}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Register) GetNode() *Node {
@@ -4706,7 +4783,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4718,7 +4795,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4731,7 +4808,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Token) GetTask() string {
@@ -4765,7 +4842,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4777,7 +4854,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4790,7 +4867,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Place) GetDecisions() []*Decision {
@@ -4813,7 +4890,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4825,7 +4902,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4838,7 +4915,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Decision) GetTask() string {
@@ -4889,7 +4966,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4901,7 +4978,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4914,7 +4991,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Progress) GetToken() *Token {
@@ -4961,7 +5038,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4973,7 +5050,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4986,7 +5063,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Finish) GetToken() *Token {
@@ -5053,7 +5130,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5065,7 +5142,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5078,7 +5155,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Stop) GetTask() string {
@@ -5134,7 +5211,7 @@ type PostponePause struct {
 
 func (x *PostponePause) Reset() {
 	*x = PostponePause{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5146,7 +5223,7 @@ func (x *PostponePause) String() string {
 func (*PostponePause) ProtoMessage() {}
 
 func (x *PostponePause) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5159,7 +5236,7 @@ func (x *PostponePause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostponePause.ProtoReflect.Descriptor instead.
 func (*PostponePause) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PostponePause) GetToken() *Token {
@@ -5186,7 +5263,7 @@ type StopUnused struct {
 
 func (x *StopUnused) Reset() {
 	*x = StopUnused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5198,7 +5275,7 @@ func (x *StopUnused) String() string {
 func (*StopUnused) ProtoMessage() {}
 
 func (x *StopUnused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5211,7 +5288,7 @@ func (x *StopUnused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopUnused.ProtoReflect.Descriptor instead.
 func (*StopUnused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StopUnused) GetToken() *Token {
@@ -5234,7 +5311,7 @@ type MoveDeadline struct {
 
 func (x *MoveDeadline) Reset() {
 	*x = MoveDeadline{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5246,7 +5323,7 @@ func (x *MoveDeadline) String() string {
 func (*MoveDeadline) ProtoMessage() {}
 
 func (x *MoveDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5259,7 +5336,7 @@ func (x *MoveDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDeadline.ProtoReflect.Descriptor instead.
 func (*MoveDeadline) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MoveDeadline) GetTask() string {
@@ -5305,7 +5382,7 @@ type SetHosts struct {
 
 func (x *SetHosts) Reset() {
 	*x = SetHosts{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5317,7 +5394,7 @@ func (x *SetHosts) String() string {
 func (*SetHosts) ProtoMessage() {}
 
 func (x *SetHosts) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5330,7 +5407,7 @@ func (x *SetHosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHosts.ProtoReflect.Descriptor instead.
 func (*SetHosts) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetHosts) GetTask() string {
@@ -5390,7 +5467,7 @@ type NoteSaved struct {
 
 func (x *NoteSaved) Reset() {
 	*x = NoteSaved{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5479,7 @@ func (x *NoteSaved) String() string {
 func (*NoteSaved) ProtoMessage() {}
 
 func (x *NoteSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5492,7 @@ func (x *NoteSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteSaved.ProtoReflect.Descriptor instead.
 func (*NoteSaved) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NoteSaved) GetToken() *Token {
@@ -5470,7 +5547,7 @@ type NotePauseError struct {
 
 func (x *NotePauseError) Reset() {
 	*x = NotePauseError{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5482,7 +5559,7 @@ func (x *NotePauseError) String() string {
 func (*NotePauseError) ProtoMessage() {}
 
 func (x *NotePauseError) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5495,7 +5572,7 @@ func (x *NotePauseError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotePauseError.ProtoReflect.Descriptor instead.
 func (*NotePauseError) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NotePauseError) GetToken() *Token {
@@ -5522,7 +5599,7 @@ type PauseWaiting struct {
 
 func (x *PauseWaiting) Reset() {
 	*x = PauseWaiting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5534,7 +5611,7 @@ func (x *PauseWaiting) String() string {
 func (*PauseWaiting) ProtoMessage() {}
 
 func (x *PauseWaiting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5547,7 +5624,7 @@ func (x *PauseWaiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseWaiting.ProtoReflect.Descriptor instead.
 func (*PauseWaiting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PauseWaiting) GetTask() string {
@@ -5578,7 +5655,7 @@ type ResumeSandbox struct {
 
 func (x *ResumeSandbox) Reset() {
 	*x = ResumeSandbox{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5590,7 +5667,7 @@ func (x *ResumeSandbox) String() string {
 func (*ResumeSandbox) ProtoMessage() {}
 
 func (x *ResumeSandbox) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5603,7 +5680,7 @@ func (x *ResumeSandbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeSandbox.ProtoReflect.Descriptor instead.
 func (*ResumeSandbox) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ResumeSandbox) GetTask() string {
@@ -5659,7 +5736,7 @@ type WithdrawResume struct {
 
 func (x *WithdrawResume) Reset() {
 	*x = WithdrawResume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5671,7 +5748,7 @@ func (x *WithdrawResume) String() string {
 func (*WithdrawResume) ProtoMessage() {}
 
 func (x *WithdrawResume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5684,7 +5761,7 @@ func (x *WithdrawResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawResume.ProtoReflect.Descriptor instead.
 func (*WithdrawResume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WithdrawResume) GetTask() string {
@@ -5712,7 +5789,7 @@ type KeepLastSave struct {
 
 func (x *KeepLastSave) Reset() {
 	*x = KeepLastSave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5724,7 +5801,7 @@ func (x *KeepLastSave) String() string {
 func (*KeepLastSave) ProtoMessage() {}
 
 func (x *KeepLastSave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5737,7 +5814,7 @@ func (x *KeepLastSave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepLastSave.ProtoReflect.Descriptor instead.
 func (*KeepLastSave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *KeepLastSave) GetToken() *Token {
@@ -5765,7 +5842,7 @@ type NoteRollbackTold struct {
 
 func (x *NoteRollbackTold) Reset() {
 	*x = NoteRollbackTold{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5777,7 +5854,7 @@ func (x *NoteRollbackTold) String() string {
 func (*NoteRollbackTold) ProtoMessage() {}
 
 func (x *NoteRollbackTold) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5790,7 +5867,7 @@ func (x *NoteRollbackTold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRollbackTold.ProtoReflect.Descriptor instead.
 func (*NoteRollbackTold) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NoteRollbackTold) GetTask() string {
@@ -5820,7 +5897,7 @@ type LoseNode struct {
 
 func (x *LoseNode) Reset() {
 	*x = LoseNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5909,7 @@ func (x *LoseNode) String() string {
 func (*LoseNode) ProtoMessage() {}
 
 func (x *LoseNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5922,7 @@ func (x *LoseNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseNode.ProtoReflect.Descriptor instead.
 func (*LoseNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoseNode) GetNode() string {
@@ -5887,7 +5964,7 @@ type LoseAttempt struct {
 
 func (x *LoseAttempt) Reset() {
 	*x = LoseAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5899,7 +5976,7 @@ func (x *LoseAttempt) String() string {
 func (*LoseAttempt) ProtoMessage() {}
 
 func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5912,7 +5989,7 @@ func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseAttempt.ProtoReflect.Descriptor instead.
 func (*LoseAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LoseAttempt) GetToken() *Token {
@@ -5946,7 +6023,7 @@ type SetNode struct {
 
 func (x *SetNode) Reset() {
 	*x = SetNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5958,7 +6035,7 @@ func (x *SetNode) String() string {
 func (*SetNode) ProtoMessage() {}
 
 func (x *SetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5971,7 +6048,7 @@ func (x *SetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNode.ProtoReflect.Descriptor instead.
 func (*SetNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetNode) GetNode() string {
@@ -6043,7 +6120,7 @@ type Expire struct {
 
 func (x *Expire) Reset() {
 	*x = Expire{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6055,7 +6132,7 @@ func (x *Expire) String() string {
 func (*Expire) ProtoMessage() {}
 
 func (x *Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6068,7 +6145,7 @@ func (x *Expire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expire.ProtoReflect.Descriptor instead.
 func (*Expire) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Expire) GetTasks() []string {
@@ -6103,7 +6180,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6115,7 +6192,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6128,7 +6205,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Forget) GetTasks() []string {
@@ -6163,7 +6240,7 @@ type Wish struct {
 
 func (x *Wish) Reset() {
 	*x = Wish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6175,7 +6252,7 @@ func (x *Wish) String() string {
 func (*Wish) ProtoMessage() {}
 
 func (x *Wish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6188,7 +6265,7 @@ func (x *Wish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wish.ProtoReflect.Descriptor instead.
 func (*Wish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Wish) GetSpec() *Spec {
@@ -6265,7 +6342,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6277,7 +6354,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6290,7 +6367,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Batch) GetTemplate() *Task {
@@ -6509,7 +6586,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6521,7 +6598,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +6611,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Bundle) GetName() string {
@@ -6579,7 +6656,7 @@ type MovedResults struct {
 
 func (x *MovedResults) Reset() {
 	*x = MovedResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6591,7 +6668,7 @@ func (x *MovedResults) String() string {
 func (*MovedResults) ProtoMessage() {}
 
 func (x *MovedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6604,7 +6681,7 @@ func (x *MovedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedResults.ProtoReflect.Descriptor instead.
 func (*MovedResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MovedResults) GetBundle() *Bundle {
@@ -6661,7 +6738,7 @@ type MoveResults struct {
 
 func (x *MoveResults) Reset() {
 	*x = MoveResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6673,7 +6750,7 @@ func (x *MoveResults) String() string {
 func (*MoveResults) ProtoMessage() {}
 
 func (x *MoveResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6686,7 +6763,7 @@ func (x *MoveResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResults.ProtoReflect.Descriptor instead.
 func (*MoveResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MoveResults) GetBatch() string {
@@ -6727,7 +6804,7 @@ type NoteItemFiles struct {
 
 func (x *NoteItemFiles) Reset() {
 	*x = NoteItemFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6739,7 +6816,7 @@ func (x *NoteItemFiles) String() string {
 func (*NoteItemFiles) ProtoMessage() {}
 
 func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6752,7 +6829,7 @@ func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteItemFiles.ProtoReflect.Descriptor instead.
 func (*NoteItemFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NoteItemFiles) GetBatch() string {
@@ -6779,7 +6856,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +6868,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +6881,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -6830,7 +6907,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6842,7 +6919,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6855,7 +6932,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -6883,7 +6960,7 @@ type BatchItem struct {
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6895,7 +6972,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6908,7 +6985,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -6990,7 +7067,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7002,7 +7079,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7015,7 +7092,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -7037,7 +7114,7 @@ type StoreBatch struct {
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7049,7 +7126,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7062,7 +7139,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -7104,7 +7181,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7193,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7206,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -7166,7 +7243,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7178,7 +7255,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7191,7 +7268,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -7240,7 +7317,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7252,7 +7329,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7265,7 +7342,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -7302,7 +7379,7 @@ type UpdateBatch struct {
 
 func (x *UpdateBatch) Reset() {
 	*x = UpdateBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7314,7 +7391,7 @@ func (x *UpdateBatch) String() string {
 func (*UpdateBatch) ProtoMessage() {}
 
 func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7327,7 +7404,7 @@ func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBatch.ProtoReflect.Descriptor instead.
 func (*UpdateBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *UpdateBatch) GetBatch() string {
@@ -7367,7 +7444,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7379,7 +7456,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7392,7 +7469,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -7415,7 +7492,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7427,7 +7504,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7440,7 +7517,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -7468,7 +7545,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7480,7 +7557,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7493,7 +7570,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Waited) GetTask() string {
@@ -7520,7 +7597,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7532,7 +7609,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7545,7 +7622,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Found) GetCluster() string {
@@ -7566,7 +7643,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +7655,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +7668,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -7611,7 +7688,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7623,7 +7700,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7636,7 +7713,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -7664,7 +7741,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7676,7 +7753,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7689,7 +7766,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -7712,7 +7789,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7724,7 +7801,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7737,7 +7814,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -7781,13 +7858,14 @@ type NoteStoredOutput struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	Names         map[string]string      `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // in the store, by stream; a stream without one was lost
+	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`                                                                      // since log version 10; 0: the attempt of the task's result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7799,7 +7877,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7812,7 +7890,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -7829,6 +7907,13 @@ func (x *NoteStoredOutput) GetNames() map[string]string {
 	return nil
 }
 
+func (x *NoteStoredOutput) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
 // NoteStoredFiles records that the object store has the files that a task or a batch waits for.
 // Since log version 7.
 type NoteStoredFiles struct {
@@ -7841,7 +7926,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7853,7 +7938,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7866,7 +7951,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -7894,7 +7979,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7906,7 +7991,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7919,7 +8004,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -7948,7 +8033,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7960,7 +8045,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7973,7 +8058,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -8009,7 +8094,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8021,7 +8106,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8034,7 +8119,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Setting) GetValue() string {
@@ -8070,7 +8155,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8082,7 +8167,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8095,7 +8180,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -8132,7 +8217,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8144,7 +8229,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8157,7 +8242,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -8207,7 +8292,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8219,7 +8304,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8232,7 +8317,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -8309,7 +8394,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8321,7 +8406,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8334,7 +8419,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -8363,7 +8448,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8375,7 +8460,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8388,7 +8473,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -8423,7 +8508,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8435,7 +8520,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8448,7 +8533,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -8479,7 +8564,7 @@ type RotateKey struct {
 
 func (x *RotateKey) Reset() {
 	*x = RotateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8491,7 +8576,7 @@ func (x *RotateKey) String() string {
 func (*RotateKey) ProtoMessage() {}
 
 func (x *RotateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8504,7 +8589,7 @@ func (x *RotateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKey.ProtoReflect.Descriptor instead.
 func (*RotateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RotateKey) GetId() string {
@@ -8551,7 +8636,7 @@ type ExpireKeys struct {
 
 func (x *ExpireKeys) Reset() {
 	*x = ExpireKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8563,7 +8648,7 @@ func (x *ExpireKeys) String() string {
 func (*ExpireKeys) ProtoMessage() {}
 
 func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8576,7 +8661,7 @@ func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeys.ProtoReflect.Descriptor instead.
 func (*ExpireKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 // NoteKeyUse records that API keys were used on the day of the command.
@@ -8589,7 +8674,7 @@ type NoteKeyUse struct {
 
 func (x *NoteKeyUse) Reset() {
 	*x = NoteKeyUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8601,7 +8686,7 @@ func (x *NoteKeyUse) String() string {
 func (*NoteKeyUse) ProtoMessage() {}
 
 func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8614,7 +8699,7 @@ func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteKeyUse.ProtoReflect.Descriptor instead.
 func (*NoteKeyUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NoteKeyUse) GetIds() []string {
@@ -8635,7 +8720,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8647,7 +8732,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8660,7 +8745,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -8691,7 +8776,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8703,7 +8788,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8716,7 +8801,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -8758,7 +8843,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8770,7 +8855,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8783,7 +8868,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -8808,7 +8893,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8820,7 +8905,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8833,7 +8918,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -8876,7 +8961,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8888,7 +8973,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8901,7 +8986,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -8931,7 +9016,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8943,7 +9028,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8956,7 +9041,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -8991,7 +9076,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9003,7 +9088,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9016,7 +9101,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GossipKey) GetId() string {
@@ -9049,7 +9134,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9061,7 +9146,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9074,7 +9159,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -9137,7 +9222,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9149,7 +9234,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9162,7 +9247,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -9212,7 +9297,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9224,7 +9309,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9237,7 +9322,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *APIKey) GetId() string {
@@ -9422,7 +9507,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9434,7 +9519,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9447,7 +9532,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -9544,7 +9629,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9556,7 +9641,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9569,7 +9654,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Names) GetNames() []string {
@@ -9601,7 +9686,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9613,7 +9698,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9626,7 +9711,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -9718,7 +9803,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9730,7 +9815,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9743,7 +9828,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -9781,7 +9866,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9793,7 +9878,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9806,7 +9891,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -9883,7 +9968,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9895,7 +9980,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9908,7 +9993,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -10309,7 +10394,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10321,7 +10406,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10334,7 +10419,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -10377,7 +10462,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10389,7 +10474,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10402,7 +10487,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -10493,7 +10578,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10505,7 +10590,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10518,7 +10603,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -10584,7 +10669,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10596,7 +10681,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10609,7 +10694,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -10836,7 +10921,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10848,7 +10933,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10861,7 +10946,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -10923,7 +11008,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10935,7 +11020,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10948,7 +11033,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Schedule) GetInput() string {
@@ -11031,7 +11116,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11043,7 +11128,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11056,7 +11141,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -11135,7 +11220,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11147,7 +11232,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11160,7 +11245,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -11211,7 +11296,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11223,7 +11308,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11236,7 +11321,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -11291,7 +11376,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11303,7 +11388,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11316,7 +11401,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -11393,7 +11478,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11405,7 +11490,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11418,7 +11503,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -11455,7 +11540,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11467,7 +11552,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11480,7 +11565,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -11570,7 +11655,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11582,7 +11667,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11595,7 +11680,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -11624,7 +11709,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11636,7 +11721,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11649,7 +11734,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -11683,7 +11768,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11695,7 +11780,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11708,7 +11793,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -11728,7 +11813,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11740,7 +11825,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11753,7 +11838,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -11773,7 +11858,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11785,7 +11870,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11798,7 +11883,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -11827,7 +11912,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11839,7 +11924,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11852,7 +11937,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -11906,7 +11991,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11918,7 +12003,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11931,7 +12016,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Member) GetId() string {
@@ -12099,7 +12184,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12111,7 +12196,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12124,7 +12209,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -12250,7 +12335,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12262,7 +12347,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12275,7 +12360,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -12349,7 +12434,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12361,7 +12446,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12374,7 +12459,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -12458,7 +12543,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12470,7 +12555,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12483,7 +12568,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -12514,7 +12599,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12526,7 +12611,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12539,7 +12624,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -12587,7 +12672,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12599,7 +12684,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12612,7 +12697,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -12631,7 +12716,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12643,7 +12728,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12656,7 +12741,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -12710,7 +12795,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12722,7 +12807,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12735,7 +12820,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -12765,7 +12850,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12777,7 +12862,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12790,7 +12875,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -13025,7 +13110,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13037,7 +13122,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13050,7 +13135,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -13085,7 +13170,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13097,7 +13182,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13110,7 +13195,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Take) GetToken() *Token {
@@ -13180,7 +13265,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13192,7 +13277,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13205,7 +13290,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -13227,7 +13312,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13239,7 +13324,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13252,7 +13337,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -13291,7 +13376,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13303,7 +13388,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13316,7 +13401,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -13370,7 +13455,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13382,7 +13467,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13395,7 +13480,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -13411,7 +13496,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13423,7 +13508,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13436,7 +13521,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -13473,7 +13558,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13485,7 +13570,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13498,7 +13583,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -13549,7 +13634,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13561,7 +13646,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13574,7 +13659,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -13663,7 +13748,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13675,7 +13760,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13688,7 +13773,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -13706,7 +13791,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13718,7 +13803,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13731,7 +13816,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -13746,7 +13831,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13758,7 +13843,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13771,7 +13856,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -13796,7 +13881,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13808,7 +13893,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13821,7 +13906,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -13837,7 +13922,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13849,7 +13934,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13862,7 +13947,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -13906,7 +13991,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13918,7 +14003,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13931,7 +14016,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -13975,7 +14060,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13987,7 +14072,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14000,7 +14085,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -14035,7 +14120,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14047,7 +14132,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14060,7 +14145,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Redirect) GetId() string {
@@ -14091,7 +14176,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14103,7 +14188,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14116,7 +14201,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -14154,7 +14239,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14166,7 +14251,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14179,7 +14264,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -14237,7 +14322,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14249,7 +14334,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14262,7 +14347,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -14312,7 +14397,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14324,7 +14409,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14337,7 +14422,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -14369,7 +14454,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14381,7 +14466,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14394,7 +14479,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 type FilesUnavailableAnswer struct {
@@ -14405,7 +14490,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14417,7 +14502,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14430,7 +14515,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -14445,7 +14530,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14457,7 +14542,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14470,7 +14555,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -14515,7 +14600,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14527,7 +14612,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14540,7 +14625,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -14626,7 +14711,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14638,7 +14723,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14651,7 +14736,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -14685,7 +14770,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14697,7 +14782,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14710,7 +14795,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -14739,7 +14824,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14751,7 +14836,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14764,7 +14849,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -14792,7 +14877,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14804,7 +14889,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14817,7 +14902,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -14836,7 +14921,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14848,7 +14933,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14861,7 +14946,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -14886,7 +14971,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14898,7 +14983,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14911,7 +14996,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -14973,7 +15058,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14985,7 +15070,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14998,7 +15083,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -15022,7 +15107,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15034,7 +15119,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15047,7 +15132,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -15104,7 +15189,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15116,7 +15201,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15129,7 +15214,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Refusal) GetCode() string {
@@ -15161,7 +15246,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15173,7 +15258,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15186,7 +15271,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 type ReadIndexAnswer struct {
@@ -15199,7 +15284,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15211,7 +15296,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15224,7 +15309,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -15251,7 +15336,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15263,7 +15348,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15276,7 +15361,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -15297,7 +15382,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15309,7 +15394,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15322,7 +15407,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -15356,7 +15441,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15368,7 +15453,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15381,7 +15466,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -15402,7 +15487,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15414,7 +15499,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15427,7 +15512,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -15464,7 +15549,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15476,7 +15561,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15489,7 +15574,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -15530,7 +15615,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15542,7 +15627,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15555,7 +15640,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -15619,7 +15704,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15631,7 +15716,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15644,7 +15729,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -15691,7 +15776,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15703,7 +15788,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15716,7 +15801,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -15757,7 +15842,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15769,7 +15854,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15782,7 +15867,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -15809,7 +15894,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15821,7 +15906,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15834,7 +15919,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 type UpgradeAnswer struct {
@@ -15847,7 +15932,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15859,7 +15944,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15872,7 +15957,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -15898,7 +15983,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15910,7 +15995,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15923,7 +16008,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 type GoAnswer struct {
@@ -15935,7 +16020,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15947,7 +16032,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15960,7 +16045,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -15981,7 +16066,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15993,7 +16078,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16006,7 +16091,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -16032,7 +16117,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16044,7 +16129,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16057,7 +16142,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -16082,7 +16167,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16094,7 +16179,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16107,7 +16192,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -16160,7 +16245,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16172,7 +16257,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16185,7 +16270,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -16197,7 +16282,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16209,7 +16294,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16222,7 +16307,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 type DownloadsAnswer struct {
@@ -16234,7 +16319,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16246,7 +16331,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16259,7 +16344,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -16281,7 +16366,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16293,7 +16378,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16306,7 +16391,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -16340,7 +16425,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16352,7 +16437,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +16450,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -16384,7 +16469,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16396,7 +16481,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16409,7 +16494,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -16438,7 +16523,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16450,7 +16535,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16463,7 +16548,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -16541,7 +16626,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16553,7 +16638,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16566,7 +16651,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -16603,7 +16688,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16615,7 +16700,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16628,7 +16713,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -16670,7 +16755,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16682,7 +16767,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16695,7 +16780,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -16729,7 +16814,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16741,7 +16826,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16754,7 +16839,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -16774,7 +16859,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16786,7 +16871,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16799,7 +16884,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -16825,7 +16910,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16837,7 +16922,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16850,7 +16935,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -16867,7 +16952,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16879,7 +16964,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16892,7 +16977,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -16934,7 +17019,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16946,7 +17031,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16959,7 +17044,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -16982,7 +17067,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16994,7 +17079,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17007,7 +17092,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -17041,7 +17126,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17053,7 +17138,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17066,7 +17151,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -17084,7 +17169,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17096,7 +17181,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17109,7 +17194,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -17137,7 +17222,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17149,7 +17234,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17162,7 +17247,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Blob) GetId() string {
@@ -17298,7 +17383,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17310,7 +17395,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17323,7 +17408,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *Backup) GetId() string {
@@ -17414,7 +17499,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17426,7 +17511,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17439,7 +17524,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -17478,7 +17563,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17490,7 +17575,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17503,7 +17588,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -17559,7 +17644,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17571,7 +17656,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17584,7 +17669,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -17617,7 +17702,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17629,7 +17714,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17642,7 +17727,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -17708,7 +17793,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17720,7 +17805,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17733,7 +17818,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -17793,7 +17878,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17805,7 +17890,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17818,7 +17903,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Build) GetOwner() string {
@@ -17922,7 +18007,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17934,7 +18019,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17947,7 +18032,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -17977,7 +18062,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17989,7 +18074,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18002,7 +18087,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -18053,7 +18138,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18065,7 +18150,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18078,7 +18163,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -18129,7 +18214,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18141,7 +18226,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18154,7 +18239,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -18206,7 +18291,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18218,7 +18303,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18231,7 +18316,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -18281,7 +18366,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18293,7 +18378,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18306,7 +18391,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -18340,7 +18425,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18352,7 +18437,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18365,7 +18450,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -18385,7 +18470,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18397,7 +18482,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18410,7 +18495,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -18431,7 +18516,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18443,7 +18528,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18456,7 +18541,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -18496,7 +18581,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18508,7 +18593,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18521,7 +18606,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -18597,7 +18682,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18609,7 +18694,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18622,7 +18707,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -18648,7 +18733,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18660,7 +18745,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18673,7 +18758,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -18726,7 +18811,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18738,7 +18823,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18751,7 +18836,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *SavedBase) GetId() string {
@@ -18810,7 +18895,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18822,7 +18907,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18835,7 +18920,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -18883,7 +18968,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18895,7 +18980,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18908,7 +18993,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -18934,7 +19019,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18946,7 +19031,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18959,7 +19044,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -18985,7 +19070,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18997,7 +19082,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19010,7 +19095,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -19313,7 +19398,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03env\x18\x05 \x03(\tR\x03env\x12\x14\n" +
 	"\x05stdin\x18d \x01(\fR\x05stdin\x12\x14\n" +
 	"\x05files\x18e \x03(\fR\x05files\x12\x1b\n" +
-	"\tfiles_tar\x18f \x01(\fR\bfilesTar\"\xfd\x02\n" +
+	"\tfiles_tar\x18f \x01(\fR\bfilesTar\"\xac\x03\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -19330,7 +19415,15 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\bhas_exit\x18\v \x01(\bR\ahasExit\x12\x19\n" +
 	"\bretry_at\x18\f \x01(\x03R\aretryAt\x12\x1b\n" +
 	"\tpassed_on\x18\r \x01(\bR\bpassedOn\x12#\n" +
-	"\rsource_failed\x18\x0e \x01(\bR\fsourceFailed\"\xcb\x05\n" +
+	"\rsource_failed\x18\x0e \x01(\bR\fsourceFailed\x12-\n" +
+	"\x06output\x18\x0f \x01(\v2\x15.ecs.v1.AttemptOutputR\x06output\"\xa1\x01\n" +
+	"\rAttemptOutput\x12&\n" +
+	"\x06stdout\x18\x01 \x01(\v2\x0e.ecs.v1.StreamR\x06stdout\x12&\n" +
+	"\x06stderr\x18\x02 \x01(\v2\x0e.ecs.v1.StreamR\x06stderr\x12\x1f\n" +
+	"\voutput_addr\x18\x03 \x01(\tR\n" +
+	"outputAddr\x12\x1f\n" +
+	"\voutput_node\x18\x04 \x01(\tR\n" +
+	"outputNode\"\xcb\x05\n" +
 	"\x06Result\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x19\n" +
@@ -19806,10 +19899,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x1b\n" +
 	"\tfrom_addr\x18\x04 \x01(\tR\bfromAddr\x12\x0e\n" +
-	"\x02to\x18\x05 \x01(\tR\x02to\"\x9b\x01\n" +
+	"\x02to\x18\x05 \x01(\tR\x02to\"\xb5\x01\n" +
 	"\x10NoteStoredOutput\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x129\n" +
-	"\x05names\x18\x02 \x03(\v2#.ecs.v1.NoteStoredOutput.NamesEntryR\x05names\x1a8\n" +
+	"\x05names\x18\x02 \x03(\v2#.ecs.v1.NoteStoredOutput.NamesEntryR\x05names\x12\x18\n" +
+	"\aattempt\x18\x03 \x01(\x05R\aattempt\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -20748,7 +20842,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 242)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 243)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -20767,519 +20861,523 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*File)(nil),                   // 14: ecs.v1.File
 	(*Secrets)(nil),                // 15: ecs.v1.Secrets
 	(*Attempt)(nil),                // 16: ecs.v1.Attempt
-	(*Result)(nil),                 // 17: ecs.v1.Result
-	(*RefusedHost)(nil),            // 18: ecs.v1.RefusedHost
-	(*Usage)(nil),                  // 19: ecs.v1.Usage
-	(*Outputs)(nil),                // 20: ecs.v1.Outputs
-	(*LeftOut)(nil),                // 21: ecs.v1.LeftOut
-	(*Stream)(nil),                 // 22: ecs.v1.Stream
-	(*Bill)(nil),                   // 23: ecs.v1.Bill
-	(*Node)(nil),                   // 24: ecs.v1.Node
-	(*SetAside)(nil),               // 25: ecs.v1.SetAside
-	(*Entry)(nil),                  // 26: ecs.v1.Entry
-	(*Command)(nil),                // 27: ecs.v1.Command
-	(*UseRules)(nil),               // 28: ecs.v1.UseRules
-	(*Submit)(nil),                 // 29: ecs.v1.Submit
-	(*Register)(nil),               // 30: ecs.v1.Register
-	(*Token)(nil),                  // 31: ecs.v1.Token
-	(*Place)(nil),                  // 32: ecs.v1.Place
-	(*Decision)(nil),               // 33: ecs.v1.Decision
-	(*Progress)(nil),               // 34: ecs.v1.Progress
-	(*Finish)(nil),                 // 35: ecs.v1.Finish
-	(*Stop)(nil),                   // 36: ecs.v1.Stop
-	(*PostponePause)(nil),          // 37: ecs.v1.PostponePause
-	(*StopUnused)(nil),             // 38: ecs.v1.StopUnused
-	(*MoveDeadline)(nil),           // 39: ecs.v1.MoveDeadline
-	(*SetHosts)(nil),               // 40: ecs.v1.SetHosts
-	(*NoteSaved)(nil),              // 41: ecs.v1.NoteSaved
-	(*NotePauseError)(nil),         // 42: ecs.v1.NotePauseError
-	(*PauseWaiting)(nil),           // 43: ecs.v1.PauseWaiting
-	(*ResumeSandbox)(nil),          // 44: ecs.v1.ResumeSandbox
-	(*WithdrawResume)(nil),         // 45: ecs.v1.WithdrawResume
-	(*KeepLastSave)(nil),           // 46: ecs.v1.KeepLastSave
-	(*NoteRollbackTold)(nil),       // 47: ecs.v1.NoteRollbackTold
-	(*LoseNode)(nil),               // 48: ecs.v1.LoseNode
-	(*LoseAttempt)(nil),            // 49: ecs.v1.LoseAttempt
-	(*SetNode)(nil),                // 50: ecs.v1.SetNode
-	(*Expire)(nil),                 // 51: ecs.v1.Expire
-	(*Forget)(nil),                 // 52: ecs.v1.Forget
-	(*Wish)(nil),                   // 53: ecs.v1.Wish
-	(*Batch)(nil),                  // 54: ecs.v1.Batch
-	(*Bundle)(nil),                 // 55: ecs.v1.Bundle
-	(*MovedResults)(nil),           // 56: ecs.v1.MovedResults
-	(*MoveResults)(nil),            // 57: ecs.v1.MoveResults
-	(*NoteItemFiles)(nil),          // 58: ecs.v1.NoteItemFiles
-	(*BatchPiece)(nil),             // 59: ecs.v1.BatchPiece
-	(*BatchItems)(nil),             // 60: ecs.v1.BatchItems
-	(*BatchItem)(nil),              // 61: ecs.v1.BatchItem
-	(*BatchEnds)(nil),              // 62: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),             // 63: ecs.v1.StoreBatch
-	(*StartItems)(nil),             // 64: ecs.v1.StartItems
-	(*StartedItem)(nil),            // 65: ecs.v1.StartedItem
-	(*StopBatch)(nil),              // 66: ecs.v1.StopBatch
-	(*UpdateBatch)(nil),            // 67: ecs.v1.UpdateBatch
-	(*ForgetBatches)(nil),          // 68: ecs.v1.ForgetBatches
-	(*Resume)(nil),                 // 69: ecs.v1.Resume
-	(*Waited)(nil),                 // 70: ecs.v1.Waited
-	(*Found)(nil),                  // 71: ecs.v1.Found
-	(*ForgetNodes)(nil),            // 72: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),               // 73: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),            // 74: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),            // 75: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),       // 76: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),        // 77: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),              // 78: ecs.v1.NoteStore
-	(*ChangeSettings)(nil),         // 79: ecs.v1.ChangeSettings
-	(*Setting)(nil),                // 80: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),      // 81: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),          // 82: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),             // 83: ecs.v1.DailyUsage
-	(*PutKey)(nil),                 // 84: ecs.v1.PutKey
-	(*RevokeKey)(nil),              // 85: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),              // 86: ecs.v1.UpdateKey
-	(*RotateKey)(nil),              // 87: ecs.v1.RotateKey
-	(*ExpireKeys)(nil),             // 88: ecs.v1.ExpireKeys
-	(*NoteKeyUse)(nil),             // 89: ecs.v1.NoteKeyUse
-	(*PutToken)(nil),               // 90: ecs.v1.PutToken
-	(*SpendToken)(nil),             // 91: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),      // 92: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),        // 93: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),       // 94: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),       // 95: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),              // 96: ecs.v1.GossipKey
-	(*GossipKeys)(nil),             // 97: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),           // 98: ecs.v1.GossipHolder
-	(*APIKey)(nil),                 // 99: ecs.v1.APIKey
-	(*Ceilings)(nil),               // 100: ecs.v1.Ceilings
-	(*Names)(nil),                  // 101: ecs.v1.Names
-	(*JoinToken)(nil),              // 102: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 103: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 104: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 105: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 106: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 107: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 108: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 109: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 110: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 111: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 112: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 113: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 114: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 115: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 116: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 117: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 118: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 119: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 120: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 121: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 122: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 123: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 124: ecs.v1.Member
-	(*AgentMessage)(nil),           // 125: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 126: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 127: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 128: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 129: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 130: ecs.v1.HandOn
-	(*Taken)(nil),                  // 131: ecs.v1.Taken
-	(*Goodbye)(nil),                // 132: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 133: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 134: ecs.v1.Grant
-	(*Take)(nil),                   // 135: ecs.v1.Take
-	(*CallOff)(nil),                // 136: ecs.v1.CallOff
-	(*Held)(nil),                   // 137: ecs.v1.Held
-	(*HandedOn)(nil),               // 138: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 139: ecs.v1.Leave
-	(*Welcome)(nil),                // 140: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 141: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 142: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 143: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 144: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),            // 145: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 146: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 147: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 148: ecs.v1.HostList
-	(*StatusAnswer)(nil),           // 149: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 150: ecs.v1.Redirect
-	(*Refused)(nil),                // 151: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 152: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 153: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 154: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 155: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 156: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 157: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 158: ecs.v1.AttachInput
-	(*InputData)(nil),              // 159: ecs.v1.InputData
-	(*WindowSize)(nil),             // 160: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 161: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 162: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 163: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 164: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 165: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 166: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 167: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 168: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 169: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 170: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 171: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 172: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 173: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 174: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 175: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 176: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 177: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 178: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 179: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 180: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 181: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 182: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 183: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 184: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 185: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 186: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 187: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 188: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 189: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 190: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 191: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 192: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 193: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 194: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 195: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 196: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 197: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 198: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 199: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 200: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 201: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 202: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 203: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 204: ecs.v1.Blob
-	(*Backup)(nil),                 // 205: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 206: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 207: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 208: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 209: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 210: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 211: ecs.v1.Build
-	(*BuildLine)(nil),              // 212: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 213: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 214: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 215: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 216: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 217: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 218: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 219: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 220: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 221: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 222: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 223: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 224: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 225: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 226: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 227: ecs.v1.NetworkAnswer
-	nil,                            // 228: ecs.v1.Spec.LabelsEntry
-	nil,                            // 229: ecs.v1.Headers.ByHostEntry
-	nil,                            // 230: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 231: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 232: ecs.v1.Node.AttributesEntry
-	nil,                            // 233: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 234: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 235: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 236: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 237: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 238: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 239: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 240: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil),    // 241: ecs.v1.ImageManifest.Layer
+	(*AttemptOutput)(nil),          // 17: ecs.v1.AttemptOutput
+	(*Result)(nil),                 // 18: ecs.v1.Result
+	(*RefusedHost)(nil),            // 19: ecs.v1.RefusedHost
+	(*Usage)(nil),                  // 20: ecs.v1.Usage
+	(*Outputs)(nil),                // 21: ecs.v1.Outputs
+	(*LeftOut)(nil),                // 22: ecs.v1.LeftOut
+	(*Stream)(nil),                 // 23: ecs.v1.Stream
+	(*Bill)(nil),                   // 24: ecs.v1.Bill
+	(*Node)(nil),                   // 25: ecs.v1.Node
+	(*SetAside)(nil),               // 26: ecs.v1.SetAside
+	(*Entry)(nil),                  // 27: ecs.v1.Entry
+	(*Command)(nil),                // 28: ecs.v1.Command
+	(*UseRules)(nil),               // 29: ecs.v1.UseRules
+	(*Submit)(nil),                 // 30: ecs.v1.Submit
+	(*Register)(nil),               // 31: ecs.v1.Register
+	(*Token)(nil),                  // 32: ecs.v1.Token
+	(*Place)(nil),                  // 33: ecs.v1.Place
+	(*Decision)(nil),               // 34: ecs.v1.Decision
+	(*Progress)(nil),               // 35: ecs.v1.Progress
+	(*Finish)(nil),                 // 36: ecs.v1.Finish
+	(*Stop)(nil),                   // 37: ecs.v1.Stop
+	(*PostponePause)(nil),          // 38: ecs.v1.PostponePause
+	(*StopUnused)(nil),             // 39: ecs.v1.StopUnused
+	(*MoveDeadline)(nil),           // 40: ecs.v1.MoveDeadline
+	(*SetHosts)(nil),               // 41: ecs.v1.SetHosts
+	(*NoteSaved)(nil),              // 42: ecs.v1.NoteSaved
+	(*NotePauseError)(nil),         // 43: ecs.v1.NotePauseError
+	(*PauseWaiting)(nil),           // 44: ecs.v1.PauseWaiting
+	(*ResumeSandbox)(nil),          // 45: ecs.v1.ResumeSandbox
+	(*WithdrawResume)(nil),         // 46: ecs.v1.WithdrawResume
+	(*KeepLastSave)(nil),           // 47: ecs.v1.KeepLastSave
+	(*NoteRollbackTold)(nil),       // 48: ecs.v1.NoteRollbackTold
+	(*LoseNode)(nil),               // 49: ecs.v1.LoseNode
+	(*LoseAttempt)(nil),            // 50: ecs.v1.LoseAttempt
+	(*SetNode)(nil),                // 51: ecs.v1.SetNode
+	(*Expire)(nil),                 // 52: ecs.v1.Expire
+	(*Forget)(nil),                 // 53: ecs.v1.Forget
+	(*Wish)(nil),                   // 54: ecs.v1.Wish
+	(*Batch)(nil),                  // 55: ecs.v1.Batch
+	(*Bundle)(nil),                 // 56: ecs.v1.Bundle
+	(*MovedResults)(nil),           // 57: ecs.v1.MovedResults
+	(*MoveResults)(nil),            // 58: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),          // 59: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),             // 60: ecs.v1.BatchPiece
+	(*BatchItems)(nil),             // 61: ecs.v1.BatchItems
+	(*BatchItem)(nil),              // 62: ecs.v1.BatchItem
+	(*BatchEnds)(nil),              // 63: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),             // 64: ecs.v1.StoreBatch
+	(*StartItems)(nil),             // 65: ecs.v1.StartItems
+	(*StartedItem)(nil),            // 66: ecs.v1.StartedItem
+	(*StopBatch)(nil),              // 67: ecs.v1.StopBatch
+	(*UpdateBatch)(nil),            // 68: ecs.v1.UpdateBatch
+	(*ForgetBatches)(nil),          // 69: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 70: ecs.v1.Resume
+	(*Waited)(nil),                 // 71: ecs.v1.Waited
+	(*Found)(nil),                  // 72: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 73: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 74: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 75: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 76: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 77: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 78: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 79: ecs.v1.NoteStore
+	(*ChangeSettings)(nil),         // 80: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 81: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 82: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 83: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 84: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 85: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 86: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 87: ecs.v1.UpdateKey
+	(*RotateKey)(nil),              // 88: ecs.v1.RotateKey
+	(*ExpireKeys)(nil),             // 89: ecs.v1.ExpireKeys
+	(*NoteKeyUse)(nil),             // 90: ecs.v1.NoteKeyUse
+	(*PutToken)(nil),               // 91: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 92: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 93: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 94: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 95: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 96: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 97: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 98: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 99: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 100: ecs.v1.APIKey
+	(*Ceilings)(nil),               // 101: ecs.v1.Ceilings
+	(*Names)(nil),                  // 102: ecs.v1.Names
+	(*JoinToken)(nil),              // 103: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 104: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 105: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 106: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 107: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 108: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 109: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 110: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 111: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 112: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 113: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 114: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 115: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 116: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 117: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 118: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 119: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 120: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 121: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 122: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 123: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 124: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 125: ecs.v1.Member
+	(*AgentMessage)(nil),           // 126: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 127: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 128: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 129: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 130: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 131: ecs.v1.HandOn
+	(*Taken)(nil),                  // 132: ecs.v1.Taken
+	(*Goodbye)(nil),                // 133: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 134: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 135: ecs.v1.Grant
+	(*Take)(nil),                   // 136: ecs.v1.Take
+	(*CallOff)(nil),                // 137: ecs.v1.CallOff
+	(*Held)(nil),                   // 138: ecs.v1.Held
+	(*HandedOn)(nil),               // 139: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 140: ecs.v1.Leave
+	(*Welcome)(nil),                // 141: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 142: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 143: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 144: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 145: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),            // 146: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 147: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 148: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 149: ecs.v1.HostList
+	(*StatusAnswer)(nil),           // 150: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 151: ecs.v1.Redirect
+	(*Refused)(nil),                // 152: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 153: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 154: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 155: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 156: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 157: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 158: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 159: ecs.v1.AttachInput
+	(*InputData)(nil),              // 160: ecs.v1.InputData
+	(*WindowSize)(nil),             // 161: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 162: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 163: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 164: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 165: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 166: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 167: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 168: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 169: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 170: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 171: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 172: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 173: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 174: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 175: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 176: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 177: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 178: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 179: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 180: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 181: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 182: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 183: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 184: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 185: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 186: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 187: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 188: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 189: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 190: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 191: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 192: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 193: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 194: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 195: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 196: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 197: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 198: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 199: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 200: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 201: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 202: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 203: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 204: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 205: ecs.v1.Blob
+	(*Backup)(nil),                 // 206: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 207: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 208: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 209: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 210: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 211: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 212: ecs.v1.Build
+	(*BuildLine)(nil),              // 213: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 214: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 215: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 216: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 217: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 218: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 219: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 220: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 221: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 222: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 223: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 224: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 225: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 226: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 227: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 228: ecs.v1.NetworkAnswer
+	nil,                            // 229: ecs.v1.Spec.LabelsEntry
+	nil,                            // 230: ecs.v1.Headers.ByHostEntry
+	nil,                            // 231: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 232: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 233: ecs.v1.Node.AttributesEntry
+	nil,                            // 234: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 235: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 236: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 237: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 238: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 239: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 240: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 241: ecs.v1.TriesAnswer.TriesEntry
+	(*ImageManifest_Layer)(nil),    // 242: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
 	16,  // 1: ecs.v1.Task.attempts:type_name -> ecs.v1.Attempt
-	17,  // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
-	23,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
+	18,  // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
+	24,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
 	11,  // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	228, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	229, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	160, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	161, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	229, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	230, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	231, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	230, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	231, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	232, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	9,   // 18: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
-	22,  // 19: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
-	22,  // 20: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
-	20,  // 21: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
-	19,  // 22: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
-	18,  // 23: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
-	21,  // 24: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	232, // 25: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
-	25,  // 26: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
-	27,  // 27: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
-	29,  // 28: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
-	30,  // 29: ecs.v1.Command.register:type_name -> ecs.v1.Register
-	32,  // 30: ecs.v1.Command.place:type_name -> ecs.v1.Place
-	34,  // 31: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
-	35,  // 32: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
-	36,  // 33: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
-	48,  // 34: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
-	49,  // 35: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
-	50,  // 36: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
-	51,  // 37: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
-	52,  // 38: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
-	53,  // 39: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	69,  // 40: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	71,  // 41: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	72,  // 42: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	84,  // 43: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	85,  // 44: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	90,  // 45: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	91,  // 46: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	92,  // 47: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	74,  // 48: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	93,  // 49: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	94,  // 50: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	95,  // 51: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	120, // 52: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
-	28,  // 53: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	86,  // 54: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	63,  // 55: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	64,  // 56: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	66,  // 57: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	68,  // 58: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
-	39,  // 59: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	76,  // 60: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	77,  // 61: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	78,  // 62: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	79,  // 63: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	81,  // 64: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	57,  // 65: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
-	58,  // 66: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	204, // 67: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	204, // 68: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	208, // 69: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	209, // 70: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	209, // 71: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	216, // 72: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
-	41,  // 73: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
-	42,  // 74: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
-	43,  // 75: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
-	44,  // 76: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	42,  // 77: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
-	47,  // 78: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
-	37,  // 79: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
-	38,  // 80: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	211, // 81: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	213, // 82: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	214, // 83: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	215, // 84: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
-	40,  // 85: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	205, // 86: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	205, // 87: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	206, // 88: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
-	10,  // 89: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	113, // 90: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	115, // 91: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
-	45,  // 92: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
-	46,  // 93: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	87,  // 94: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	88,  // 95: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	89,  // 96: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	114, // 97: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
-	67,  // 98: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
-	0,   // 99: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	24,  // 100: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	31,  // 101: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	33,  // 102: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	31,  // 103: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	31,  // 104: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	17,  // 105: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	23,  // 106: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	31,  // 107: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	31,  // 108: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	6,   // 109: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	31,  // 110: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	31,  // 111: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	31,  // 112: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	31,  // 113: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	24,  // 114: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 115: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	15,  // 116: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 117: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	110, // 118: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	55,  // 119: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	55,  // 120: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	55,  // 121: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	61,  // 122: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	233, // 123: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	54,  // 124: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	59,  // 125: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	65,  // 126: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	70,  // 127: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	73,  // 128: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	75,  // 129: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	234, // 130: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	11,  // 131: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	235, // 132: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	82,  // 133: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	236, // 134: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	99,  // 135: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	99,  // 136: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	102, // 137: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	104, // 138: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	96,  // 139: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	96,  // 140: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	96,  // 141: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	100, // 142: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	101, // 143: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	101, // 144: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	101, // 145: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	101, // 146: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	103, // 147: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	109, // 148: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	24,  // 149: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 150: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	53,  // 151: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	99,  // 152: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	102, // 153: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	104, // 154: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	117, // 155: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	97,  // 156: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	98,  // 157: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	54,  // 158: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	59,  // 159: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	62,  // 160: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	83,  // 161: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	56,  // 162: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	55,  // 163: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	204, // 164: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	209, // 165: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	216, // 166: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	211, // 167: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	205, // 168: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	207, // 169: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	9,   // 170: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	111, // 171: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	106, // 172: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	107, // 173: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	108, // 174: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	78,  // 175: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	237, // 176: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	238, // 177: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	239, // 178: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	112, // 179: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	119, // 180: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	112, // 181: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 182: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	118, // 183: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	119, // 184: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	112, // 185: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	118, // 186: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	240, // 187: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	167, // 188: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	126, // 189: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	127, // 190: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	129, // 191: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	132, // 192: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	130, // 193: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	131, // 194: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	24,  // 195: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	31,  // 196: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	31,  // 197: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	148, // 198: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	128, // 199: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	31,  // 200: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	17,  // 201: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	23,  // 202: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	31,  // 203: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	140, // 204: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	141, // 205: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	142, // 206: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	147, // 207: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	149, // 208: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	150, // 209: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	151, // 210: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	139, // 211: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	134, // 212: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	135, // 213: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	138, // 214: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	136, // 215: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	148, // 216: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	31,  // 217: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	31,  // 218: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	137, // 219: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	137, // 220: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	137, // 221: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	31,  // 222: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	31,  // 223: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	53,  // 224: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	31,  // 225: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 226: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 227: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 228: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	31,  // 229: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	31,  // 230: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	31,  // 231: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	31,  // 232: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 233: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	31,  // 234: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	31,  // 235: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	31,  // 236: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	31,  // 237: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	31,  // 238: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	159, // 239: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	160, // 240: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	27,  // 241: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	164, // 242: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 243: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	24,  // 244: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	167, // 245: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	27,  // 246: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 247: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	24,  // 248: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	167, // 249: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	167, // 250: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	167, // 251: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	174, // 252: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	167, // 253: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	167, // 254: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	167, // 255: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	167, // 256: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	167, // 257: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	189, // 258: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	31,  // 259: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	31,  // 260: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	192, // 261: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	31,  // 262: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	193, // 263: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	167, // 264: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 265: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	167, // 266: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	31,  // 267: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	210, // 268: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	210, // 269: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	212, // 270: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	212, // 271: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	241, // 272: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	31,  // 273: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	224, // 274: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	31,  // 275: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	18,  // 276: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 277: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	80,  // 278: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	82,  // 279: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	123, // 280: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	281, // [281:281] is the sub-list for method output_type
-	281, // [281:281] is the sub-list for method input_type
-	281, // [281:281] is the sub-list for extension type_name
-	281, // [281:281] is the sub-list for extension extendee
-	0,   // [0:281] is the sub-list for field type_name
+	17,  // 19: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
+	23,  // 20: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
+	23,  // 21: ecs.v1.AttemptOutput.stderr:type_name -> ecs.v1.Stream
+	23,  // 22: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
+	23,  // 23: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
+	21,  // 24: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
+	20,  // 25: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
+	19,  // 26: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
+	22,  // 27: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
+	233, // 28: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	26,  // 29: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
+	28,  // 30: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
+	30,  // 31: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
+	31,  // 32: ecs.v1.Command.register:type_name -> ecs.v1.Register
+	33,  // 33: ecs.v1.Command.place:type_name -> ecs.v1.Place
+	35,  // 34: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
+	36,  // 35: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
+	37,  // 36: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
+	49,  // 37: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
+	50,  // 38: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
+	51,  // 39: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
+	52,  // 40: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
+	53,  // 41: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
+	54,  // 42: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
+	70,  // 43: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	72,  // 44: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	73,  // 45: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	85,  // 46: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	86,  // 47: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	91,  // 48: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	92,  // 49: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	93,  // 50: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	75,  // 51: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	94,  // 52: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	95,  // 53: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	96,  // 54: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	121, // 55: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	29,  // 56: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
+	87,  // 57: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	64,  // 58: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	65,  // 59: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	67,  // 60: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	69,  // 61: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	40,  // 62: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
+	77,  // 63: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	78,  // 64: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	79,  // 65: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	80,  // 66: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	82,  // 67: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	58,  // 68: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	59,  // 69: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	205, // 70: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	205, // 71: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	209, // 72: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	210, // 73: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	210, // 74: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	217, // 75: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	42,  // 76: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
+	43,  // 77: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
+	44,  // 78: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
+	45,  // 79: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
+	43,  // 80: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
+	48,  // 81: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
+	38,  // 82: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
+	39,  // 83: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
+	212, // 84: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	214, // 85: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	215, // 86: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	216, // 87: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	41,  // 88: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
+	206, // 89: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	206, // 90: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	207, // 91: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	10,  // 92: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
+	114, // 93: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	116, // 94: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	46,  // 95: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
+	47,  // 96: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
+	88,  // 97: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	89,  // 98: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	90,  // 99: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	115, // 100: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	68,  // 101: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
+	0,   // 102: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	25,  // 103: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	32,  // 104: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	34,  // 105: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	32,  // 106: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	32,  // 107: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	18,  // 108: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	24,  // 109: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	32,  // 110: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	32,  // 111: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	6,   // 112: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	32,  // 113: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	32,  // 114: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	32,  // 115: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	32,  // 116: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	25,  // 117: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 118: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	15,  // 119: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 120: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	111, // 121: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	56,  // 122: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	56,  // 123: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	56,  // 124: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	62,  // 125: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	234, // 126: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	55,  // 127: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	60,  // 128: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	66,  // 129: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	71,  // 130: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	74,  // 131: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	76,  // 132: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	235, // 133: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	11,  // 134: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	236, // 135: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	83,  // 136: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	237, // 137: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	100, // 138: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	100, // 139: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	103, // 140: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	105, // 141: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	97,  // 142: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	97,  // 143: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	97,  // 144: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	101, // 145: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	102, // 146: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	102, // 147: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	102, // 148: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	102, // 149: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	104, // 150: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	110, // 151: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	25,  // 152: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 153: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	54,  // 154: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	100, // 155: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	103, // 156: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	105, // 157: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	118, // 158: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	98,  // 159: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	99,  // 160: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	55,  // 161: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	60,  // 162: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	63,  // 163: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	84,  // 164: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	57,  // 165: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	56,  // 166: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	205, // 167: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	210, // 168: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	217, // 169: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	212, // 170: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	206, // 171: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	208, // 172: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	9,   // 173: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	112, // 174: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	107, // 175: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	108, // 176: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	109, // 177: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	79,  // 178: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	238, // 179: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	239, // 180: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	240, // 181: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	113, // 182: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	120, // 183: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	113, // 184: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 185: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	119, // 186: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	120, // 187: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	113, // 188: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	119, // 189: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	241, // 190: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	168, // 191: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 192: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	128, // 193: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	130, // 194: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	133, // 195: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	131, // 196: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	132, // 197: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	25,  // 198: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	32,  // 199: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	32,  // 200: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	149, // 201: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	129, // 202: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	32,  // 203: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	18,  // 204: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	24,  // 205: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	32,  // 206: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	141, // 207: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	142, // 208: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	143, // 209: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	148, // 210: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	150, // 211: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	151, // 212: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	152, // 213: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	140, // 214: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	135, // 215: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	136, // 216: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	139, // 217: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	137, // 218: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	149, // 219: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	32,  // 220: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	32,  // 221: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	138, // 222: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	138, // 223: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	138, // 224: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	32,  // 225: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	32,  // 226: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	54,  // 227: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	32,  // 228: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 229: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 230: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 231: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	32,  // 232: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	32,  // 233: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	32,  // 234: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	32,  // 235: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 236: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	32,  // 237: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	32,  // 238: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	32,  // 239: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	32,  // 240: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	32,  // 241: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	160, // 242: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	161, // 243: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	28,  // 244: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	165, // 245: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 246: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	25,  // 247: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	168, // 248: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	28,  // 249: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 250: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	25,  // 251: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	168, // 252: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	168, // 253: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	168, // 254: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 255: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	168, // 256: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	168, // 257: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	168, // 258: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	168, // 259: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	168, // 260: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	190, // 261: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	32,  // 262: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	32,  // 263: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	193, // 264: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	32,  // 265: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	194, // 266: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	168, // 267: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	105, // 268: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	168, // 269: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	32,  // 270: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	211, // 271: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	211, // 272: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	213, // 273: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	213, // 274: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	242, // 275: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	32,  // 276: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	225, // 277: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	32,  // 278: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	19,  // 279: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 280: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	81,  // 281: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	83,  // 282: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	124, // 283: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	284, // [284:284] is the sub-list for method output_type
+	284, // [284:284] is the sub-list for method input_type
+	284, // [284:284] is the sub-list for extension type_name
+	284, // [284:284] is the sub-list for extension extendee
+	0,   // [0:284] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -21287,8 +21385,8 @@ func file_ecs_v1_ecs_proto_init() {
 	if File_ecs_v1_ecs_proto != nil {
 		return
 	}
-	file_ecs_v1_ecs_proto_msgTypes[17].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[27].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[18].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[28].OneofWrappers = []any{
 		(*Command_Submit)(nil),
 		(*Command_Register)(nil),
 		(*Command_Place)(nil),
@@ -21365,8 +21463,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_AdoptSchedule)(nil),
 		(*Command_UpdateBatch)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[67].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[105].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[68].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[106].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -21393,8 +21491,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Schedule)(nil),
 		(*SnapshotRecord_History)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[117].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[125].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[118].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[126].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -21402,8 +21500,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[126].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[133].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[127].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[134].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -21418,8 +21516,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_CallOff)(nil),
 		(*ControlMessage_Hosts)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[151].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[158].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[152].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[159].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -21430,7 +21528,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   242,
+			NumMessages:   243,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

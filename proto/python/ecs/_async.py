@@ -73,6 +73,10 @@ class AsyncTask:
         """See `Task.wait`."""
         return await Call().run(lambda: AsyncResult(self._blocking.wait(timeout)))
 
+    async def attempt(self, number: int) -> AsyncResult:
+        """See `Task.attempt`."""
+        return await Call().run(lambda: AsyncResult(self._blocking.attempt(number)))
+
     def follow(self) -> AsyncGenerator[Chunk, None]:
         """See `Task.follow`."""
         return iterate(self._blocking.follow, lambda chunk: chunk)

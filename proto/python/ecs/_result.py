@@ -277,7 +277,10 @@ class Result(_Ending):
         to.write(head)
         if not self.task or len(head) >= stream.get("kept", 0):
             return
-        request = Request("GET", path("tasks", self.task, "/output"), {"stream": name}, deadline=deadline)
+        query = {"stream": name}
+        if "attempt" in stream:
+            query["attempt"] = str(stream["attempt"])
+        request = Request("GET", path("tasks", self.task, "/output"), query, deadline=deadline)
         blocks = self._download(request, head, stream["kept"], stream.get("sha256", ""), patience)
         try:
             with contextlib.closing(blocks):

@@ -84,6 +84,25 @@ class Task:
             warnings.warn(record["warning"])
         return Result(self._transport, record, self.id, record.get("batch"))._prefetch(deadline)
 
+    def attempt(self, number: int) -> Result:
+        """Return the outcome and the output of an attempt that has ended, such as a failed one before a retry.
+
+        Attempts are counted from 1, and `status()["attempts"]` lists them. The task may still be running. Raises
+        ValueError if the attempt has not ended, and OutputLost if the cluster has no record of its output. Only the last
+        attempt has files.
+        """
+        task = self.status()
+        ended = [each for each in task["attempts"] if each["number"] == number and each.get("outcome")]
+        if not ended:
+            raise ValueError(f"task {self.id} lists no attempt {number} that has ended")
+        if "stdout" in ended[0]:
+            return Result(self._transport, ended[0], self.id, task.get("batch"))._prefetch()
+        if task["state"] == "finished" and number == _last_attempt(task):
+            return self.wait()
+        error = OutputLost(f"there is no output of attempt {number} of task {self.id}, which ended as {ended[0]['outcome']}")
+        error.task = self.id
+        raise error
+
     def follow(self) -> Generator[Chunk, None, None]:
         """Yield the output from its beginning, as the program writes it, until the task has finished.
 

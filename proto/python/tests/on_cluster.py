@@ -159,6 +159,13 @@ class Tasks(Case):
         self.assertEqual(sorted(os.listdir(self.dir / "back")), ["big", "empty", "link"])
         self.assertTrue((self.dir / "back/link").read_bytes() == content)
 
+    def test_the_output_of_an_earlier_attempt(self):
+        program = sh("echo try $ECS_ATTEMPT >&2; [ $ECS_ATTEMPT = 2 ]")
+        task = self.client.submit(IMAGE, program, retry={"program": 1, "backoff": 0.1})
+        task.wait().check()
+        self.assertEqual([(each.exit_code, each.stderr) for each in map(task.attempt, (1, 2))], [(1, b"try 1\n"), (0, b"try 2\n")])
+        self.assertRaisesRegex(ValueError, "no attempt 3", task.attempt, 3)
+
 
 class Batches(Case):
     def test_inputs_reach_the_program_unchanged(self):

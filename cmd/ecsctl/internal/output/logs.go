@@ -16,20 +16,35 @@ import (
 // repeated.
 const logsTimeout = 3 * time.Second
 
-// Logs prints the last lines of a task's output. If follow is set, it also prints all later output. The parameter only names the single
-// stream to print, or is empty for both streams.
-func (p *Printer) Logs(ctx context.Context, id, only string, lines int, follow bool) error {
-	if only != "" {
-		p.to = map[string]io.Writer{only: p.to[only]}
+// LogsOptions say which part of a task's output Logs prints.
+type LogsOptions struct {
+	Stream  string // empty: both
+	Lines   int    // how many of the last lines, or AllLines
+	Attempt int    // 0: the last one
+	Follow  bool   // also all later output
+}
+
+// Logs prints a task's output.
+func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
+	if o.Stream != "" {
+		p.to = map[string]io.Writer{o.Stream: p.to[o.Stream]}
 	}
+	lines := o.Lines
 	task, err := p.client.Get(ctx, id)
 	if err != nil {
 		return err
 	}
+	subject := "the task"
+	if o.Attempt > 0 {
+		subject = "the attempt"
+		if task, err = task.OfAttempt(o.Attempt); err != nil {
+			return err
+		}
+	}
 	switch {
 	case task.Finished():
 		p.timeout = logsTimeout
-	case !follow:
+	case !o.Follow:
 		p.timeout = logsTimeout
 		return p.printSoFar(ctx, task, lines)
 	default:
@@ -50,7 +65,8 @@ func (p *Printer) Logs(ctx context.Context, id, only string, lines int, follow b
 		return err
 	}
 	if task.Outcome != api.OutcomeExited {
-		p.say("the task ended as %s: %s", cli.Cell(task.Outcome), cli.Printable(hint.WithoutFields(task.Reason))) // the program could not say so
+		// The program could not say so.
+		p.say("%s ended as %s: %s", subject, cli.Cell(task.Outcome), cli.Printable(hint.WithoutFields(task.Reason)))
 	}
 	if task.Outcome == api.OutcomeNodeLost {
 		p.say("output that had not been read by then was lost with the node")
