@@ -46,6 +46,8 @@ type Scene struct {
 	info    protoapi.Cluster
 	archive []byte         // the result files of every task that has any
 	pulling task.AttemptID // the attempt that waits for its image
+	// stderr has what the agents have kept of attempts that were repeated. Its keys have no epoch.
+	stderr map[task.AttemptID]string
 }
 
 var zones = []string{"europe-west4-a", "europe-west4-b", "europe-west4-c"}
@@ -134,6 +136,9 @@ func (s surroundings) Output(_ context.Context, t *task.Task, name string, offse
 		data = nil
 	} else if name == "stdout" {
 		data = []byte(progress)
+	}
+	if name == "stderr" && t.Result != nil {
+		data = []byte(s.scene.stderr[task.AttemptID{Task: t.ID, Attempt: t.Result.Attempt}])
 	}
 	if data = data[offset:]; limit > 0 {
 		data = data[:min(limit, int64(len(data)))]

@@ -48,21 +48,33 @@ func (j job) task(at time.Time, number int) *task.Task {
 // workload collects commands, which are applied in the order of their times.
 type workload struct {
 	*Scene
-	now     time.Time
-	random  *rand.Rand
-	events  []event
-	placed  int
-	failing bool
+	now      time.Time
+	random   *rand.Rand
+	events   []event
+	placed   int
+	failing  bool
+	flawless bool // run lets no task fail
 }
 
 type event struct {
-	at      time.Time
-	command state.Command
+	at time.Time
+	do func()
 }
 
-func (w *workload) add(at time.Time, c state.Command) {
+func (w *workload) add(at time.Time, c state.Command) { w.later(at, func() { w.apply(at, c) }) }
+
+// later adds a step that needs the state of its time.
+func (w *workload) later(at time.Time, do func()) {
 	if at.Before(w.now) {
-		w.events = append(w.events, event{at, c})
+		w.events = append(w.events, event{at, do})
+	}
+}
+
+// play applies the collected commands.
+func (w *workload) play() {
+	slices.SortStableFunc(w.events, func(a, b event) int { return a.at.Compare(b.at) })
+	for _, e := range w.events {
+		e.do()
 	}
 }
 
@@ -89,10 +101,7 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 		w.passOn()
 		w.pull()
 	}
-	slices.SortStableFunc(w.events, func(a, b event) int { return a.at.Compare(b.at) })
-	for _, e := range w.events {
-		s.apply(e.at, e.command)
-	}
+	w.play()
 	return s
 }
 
@@ -162,6 +171,7 @@ func (w *workload) run(j job, id task.ID, at time.Time) {
 		Usage:   task.Usage{CPU: times.Run * 6 / 10, MemoryPeak: 700<<20 + w.random.Int64N(1<<30)}}
 	page := "task-succeeded"
 	switch luck := w.random.IntN(400); {
+	case w.flawless:
 	case luck == 0:
 		r.Outcome, r.ExitCode, r.Usage.MemoryPeak, page = task.OOMKilled, 137, 2<<30, ""
 	case luck < 5, broken && luck < 65:

@@ -124,6 +124,20 @@ func TestThePagesOfAnAdminAndOfAReadKey(t *testing.T) {
 	reader.Calm()
 }
 
+func TestABarOfLastNightLeadsToItsTasks(t *testing.T) {
+	b := browser.NewTab(t, scene.New(t, 6).LastNight().URL)
+	b.SignIn(scene.Key, scene.Secret)
+	b.Open("/ui/?hours=24")
+	look(t, b, "night-overview")
+	b.Open(browser.Evaluate[string](b, "document.querySelector('.chart.bad a[href]').getAttribute('href')"))
+	b.Holds("#tasks", "load-orders")
+	look(t, b, "night-tasks")
+	b.Open(browser.Evaluate[string](b, "document.querySelector('#tasks .subject').pathname"))
+	b.Holds("h1", "load-orders")
+	look(t, b, "night-task")
+	b.Calm()
+}
+
 // BenchmarkOverview opens the overview of a small and of a very large cluster in turns. It reports the medians
 // of the time until the page has loaded and of the server's part in that, and their ratios.
 func BenchmarkOverview(b *testing.B) {
