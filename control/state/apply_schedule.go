@@ -227,7 +227,7 @@ func (c *change) recordCatchUp(s *Schedule, r Run) {
 // noteEndOfRun keeps the outcome of a run or a retry that has just finished in the schedule that started the run.
 func (c *change) noteEndOfRun(b *Batch) {
 	s := *cmp.Or(c.schedules.current().Find(b.Template.Owner, b.Name), &Schedule{})
-	batches := lineage(c.batches.byID, b)
+	batches := retryChain(c.batches.byID, b)
 	run := batches[len(batches)-1]
 	i := slices.IndexFunc(s.Runs, func(r Run) bool { return r.Batch == run.ID() })
 	if i < 0 {
@@ -242,10 +242,10 @@ func (c *change) noteEndOfRun(b *Batch) {
 	c.schedules.byName.Insert(&s)
 }
 
-// allSucceeded reports whether each retry in a lineage has repeated all unsuccessful items, and the last one has none.
-func allSucceeded(lineage []*Batch) bool {
+// allSucceeded reports whether each retry in a chain has repeated all unsuccessful items, and the last one has none.
+func allSucceeded(chain []*Batch) bool {
 	repeated := 0
-	for _, b := range lineage {
+	for _, b := range chain {
 		if b.Succeeded+repeated < b.Items {
 			return false
 		}

@@ -87,14 +87,14 @@ func (x Schedules) isNewestRun(in tree.Reader[*Batch], b *Batch) bool {
 	}
 	for _, r := range cmp.Or(x.Find(b.Template.Owner, b.Name), &Schedule{}).Runs {
 		if r.Ends != nil {
-			return slices.ContainsFunc(lineage(in, b), func(b *Batch) bool { return b.ID() == r.Batch })
+			return slices.ContainsFunc(retryChain(in, b), func(b *Batch) bool { return b.ID() == r.Batch })
 		}
 	}
 	return false
 }
 
-// lineage returns a batch, followed by the batches that it repeats directly or through other retries.
-func lineage(in tree.Reader[*Batch], b *Batch) []*Batch {
+// retryChain returns a batch, followed by the batches that it repeats directly or through other retries.
+func retryChain(in tree.Reader[*Batch], b *Batch) []*Batch {
 	all := []*Batch{b}
 	for {
 		of, _ := in.Get([]byte(b.RetryOf))
