@@ -60,10 +60,12 @@ func parseFields(expression string) (*cron.SpecSchedule, error) {
 		return nil, fmt.Errorf("it needs 5 fields, but has %d", n)
 	}
 	fields := strings.Fields(expression)
-	for i, whole := range []string{"*/60", "*/24"} { // the parser refuses these steps, which are common and mean what they say
-		if fields[i] == whole {
-			fields[i] = "0"
+	for i, field := range fields {
+		respelled, err := respell(i, field)
+		if err != nil {
+			return nil, err
 		}
+		fields[i] = respelled
 	}
 	parsed, err := parser.Parse("TZ=UTC " + strings.Join(fields, " "))
 	if word, ok := errors.AsType[*strconv.NumError](err); ok {

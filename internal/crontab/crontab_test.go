@@ -41,6 +41,13 @@ func TestDueTimes(t *testing.T) {
 		{" 0\t0 * * 7\r\n", "utc", "2027-01-03T00:00Z 2027-01-10T00:00Z"},
 		{"0 0 * * SAT-SUN", "", "2027-01-03T00:00Z 2027-01-09T00:00Z 2027-01-10T00:00Z"},
 		{"*/60 */24 * * *", "", "2027-01-03T00:00Z 2027-01-04T00:00Z"},
+		{"0 0 1 */12 *", "", "2027-01-01T00:00Z 2028-01-01T00:00Z"},
+		{"0 0/24 * * *", "", "2027-01-03T00:00Z 2027-01-04T00:00Z"},
+		{"30/30 * * * *", "", "2027-01-03T00:00Z 2027-01-03T00:30Z 2027-01-03T01:30Z"},
+		{"5-10/10,50/15 0 */31 DEC/3 *", "", "2027-01-01T00:00Z 2027-12-01T00:05Z 2027-12-01T00:50Z 2028-12-01T00:05Z"},
+		{"0 0 * * 1/7,sat/2", "", "2027-01-03T00:00Z 2027-01-04T00:00Z 2027-01-09T00:00Z 2027-01-11T00:00Z"},
+		{"0 0 1-7 * */7", "", "2027-01-06T00:00Z 2027-01-07T00:00Z 2027-01-10T00:00Z"},
+		{"0 0 * * 1/2", "", "2027-01-08T00:00Z 2027-01-10T00:00Z 2027-01-11T00:00Z"},
 		{"0 0 L * *", "", "2027-01-31T00:00Z 2027-02-28T00:00Z"},
 	} {
 		times, all := mustParse(t, tt.expression, tt.zone), strings.Fields(tt.times)
@@ -63,6 +70,31 @@ func TestMistakesAreRefusedWithAnExample(t *testing.T) {
 	for _, bad := range []string{"Berlin", "Europe", "Local", "localtime", "CEST", "+02:00", "UTC+2", "../UTC", "Europe//Berlin", "right/UTC"} {
 		if _, err := Zone(bad); err == nil || !strings.Contains(err.Error(), "Europe/Berlin or") {
 			t.Errorf("%q: got %v", bad, err)
+		}
+	}
+}
+
+func TestRefusalsNameTheirCause(t *testing.T) {
+	for bad, want := range map[string]string{
+		"H 3 * * *": "Jenkins", "H/15 * * * *": "Jenkins", "0 H(0-7) * * *": "Jenkins", "0~30 3 * * *": "random",
+		"*/90 * * * *": "starts again", "0 */48 * * *": "starts again", "0 0 * * */14": "starts again",
+	} {
+		if _, err := Parse(bad, time.UTC); err == nil || !strings.Contains(strings.TrimPrefix(err.Error(), `"`+bad), want) {
+			t.Errorf("%q: got %v, want %q", bad, err, want)
+		}
+	}
+}
+
+func TestExpressionsThatMisleadGetAWarning(t *testing.T) {
+	for expression, want := range map[string]string{
+		"0 0 1-7 * */7": "sun#1", "0 0 1-7 * sun": "sun#1", "0 0 */2 * mon": "either", "0 0 L * fri": "either",
+		"0 0 * * 1/2": "Sunday", "0 0 * * tue,FRI/2": "Sunday", "0 0 * * 1/1": "Sunday", "0 24/6 * * *": "24 is not",
+		"0 0 * * sun#1": "", "0 0 1-7 * ?": "", "0 0 * * */2": "", "0 0 * * 0/2": "", "0 0 * * 2/2": "",
+		"0 0 * * 1-7/2": "", "0 0 */1 * mon": "", "@weekly": "", "30/30 * * * *": "",
+	} {
+		got := strings.Join(Warnings(expression), "; ")
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: got %q, want %q", expression, got, want)
 		}
 	}
 }

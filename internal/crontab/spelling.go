@@ -1,0 +1,109 @@
+package crontab
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	cron "github.com/netresearch/go-cron"
+
+	"ecs/internal/lazy"
+)
+
+// The positions of the fields for days.
+const (
+	dayOfMonth = 2
+	dayOfWeek  = 4
+)
+
+// values has the lowest value of each field, and how many different values the field has.
+var values = [5]struct{ lowest, count int }{{0, 60}, {0, 24}, {1, 31}, {1, 12}, {0, 7}}
+
+// random matches the parts with which Jenkins and OpenBSD choose a value themselves.
+var random = lazy.Regexp(`^H|~`)
+
+// parsePart parses one part of a field's list, with stars in the other fields. It returns nil if the parser refuses it.
+func parsePart(field int, part string) *cron.SpecSchedule {
+	fields := slices.Repeat([]string{"*"}, len(values))
+	fields[field] = part
+	parsed, _ := parser.Parse("TZ=UTC " + strings.Join(fields, " "))
+	wall, _ := parsed.(*cron.SpecSchedule)
+	return wall
+}
+
+// respell returns a field in a form that the parser takes. The parser refuses a step that leaves only the first value
+// of its range, as in 30/30, although cron and Kubernetes take it.
+func respell(field int, text string) (string, error) {
+	parts := strings.Split(text, ",")
+	for i, part := range parts {
+		if random().MatchString(part) {
+			return "", errors.New("H of Jenkins and ~ stand for a random value, so choose a number in their place")
+		}
+		span, after, _ := strings.Cut(part, "/")
+		step, _ := strconv.Atoi(after) // the parser explains a step that is no number
+		if step < 2 || parsePart(field, part) != nil || parsePart(field, span) == nil {
+			continue
+		}
+		if step > values[field].count {
+			return "", fmt.Errorf("%s cannot mean every %d, because its field starts again after %d values",
+				part, step, values[field].count)
+		}
+		parts[i], _, _ = strings.Cut(span, "-")
+		if span == "*" || span == "?" {
+			parts[i] = strconv.Itoa(values[field].lowest)
+		}
+	}
+	return strings.Join(parts, ","), nil
+}
+
+// NeedsNewParser reports whether a valid expression is one that releases up to 1.4.0 refuse.
+func NeedsNewParser(expression string) bool {
+	for i, field := range strings.Fields(expression) {
+		wasKnown := i == 0 && field == "*/60" || i == 1 && field == "*/24"
+		if respelled, _ := respell(i, field); respelled != field && !wasKnown {
+			return true
+		}
+	}
+	return false
+}
+
+// Warnings says where a valid expression probably has other times than its author expects.
+func Warnings(expression string) (warnings []string) {
+	fields := strings.Fields(expression)
+	wall, err := parseFields(strings.TrimSpace(expression))
+	if err != nil || len(fields) != len(values) {
+		return nil
+	}
+	const star = 1 << 63 // the parser's bit for a field without a restriction
+	if (wall.Dom|wall.Dow)&star == 0 {
+		warnings = append(warnings, fmt.Sprintf("the schedule runs on each day that matches either the day of the month "+
+			`%s or the weekday %s; for a day such as the month's first Sunday, write "0 0 * * sun#1"`,
+			fields[dayOfMonth], fields[dayOfWeek]))
+	}
+	for i, field := range fields {
+		for part := range strings.SplitSeq(field, ",") {
+			if warning := warningOfStep(i, part); warning != "" {
+				warnings = append(warnings, warning)
+			}
+		}
+	}
+	return warnings
+}
+
+// warningOfStep is Warnings for a part such as 1/2, whose range has no end.
+func warningOfStep(field int, part string) string {
+	const sunday = 1 // the parser's bit
+	first, step, _ := strings.Cut(part, "/")
+	whole, alone := parsePart(field, part), parsePart(field, first)
+	switch {
+	case step == "" || whole == nil || strings.Contains(first, "-"):
+	case alone == nil:
+		return fmt.Sprintf("in %s, %s is not a value of its field; check the schedule's next times", part, first)
+	case field == dayOfWeek && whole.Dow&^alone.Dow&sunday != 0:
+		return fmt.Sprintf("the weekday %s includes Sunday, unlike in Kubernetes; write %s-sat/%s to leave it out",
+			part, first, step)
+	}
+	return ""
+}
