@@ -62,6 +62,8 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"PUT /v2/schedules/{name}":         call(http.MethodPut, "/v2/schedules/b", nightly),
 		"GET /v2/schedules":                onSchedule(get, ""),
 		"GET /v2/schedules/{name}":         onSchedule(get, "/a"),
+		"GET /v2/schedules/{name}/input":   onSchedule(get, "/a/input"),
+		"GET /v2/schedules/{name}/files":   onSchedule(get, "/a/files"),
 		"DELETE /v2/schedules/{name}":      onSchedule(del, "/a"),
 		"POST /v2/schedules/{name}/pause":  onSchedule(post, "/a/pause"),
 		"POST /v2/schedules/{name}/resume": onSchedule(post, "/a/resume"),

@@ -65,7 +65,7 @@ func allowedCallers() map[string]string {
 
 		"GET /v2/schedules": readers, "PUT /v2/schedules/:name": runners, "GET /v2/schedules/:name": readers, "DELETE /v2/schedules/:name": runners,
 		"POST /v2/schedules/:name/pause": runners, "POST /v2/schedules/:name/resume": runners, "POST /v2/schedules/:name/start": runners,
-		"POST /v2/schedules/:name/adopt": runners,
+		"POST /v2/schedules/:name/adopt": runners, "GET /v2/schedules/:name/input": runners, "GET /v2/schedules/:name/files": runners,
 
 		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,
 		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,

@@ -94,7 +94,7 @@ func TestItemsAndFilesComeBackAsTheyWent(t *testing.T) {
 				t.Fatalf("seed %d, item %d: got %.100v, %v; want %.100v", seed, i, got, err, items[i])
 			}
 		}
-		if got, err := s.tarsOf(b); err != nil || len(got) != 1 || !bytes.Equal(got[0], tar) {
+		if got, err := s.TarsOf(b); err != nil || len(got) != 1 || !bytes.Equal(got[0], tar) {
 			t.Errorf("seed %d: got %d bytes of files, %v; want %d", seed, len(got), err, len(tar))
 		}
 	}

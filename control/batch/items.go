@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"sort"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
+	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -66,6 +68,28 @@ func (s *Service) HasItemSecrets(b *state.Batch) bool {
 	return false
 }
 
+// PatternOf returns the pattern of a batch's items. Where the client has not described them, it shows that the first
+// item has arguments or variables, but not their values.
+func (s *Service) PatternOf(b *state.Batch) api.ItemPattern {
+	const unknown = "..."
+	p := api.ItemPattern{Args: b.Pattern.Args, Env: b.Pattern.Env}
+	first, _ := s.Items(b).Get(0) // a batch may have no items, or not yet
+	if len(p.Args) == 0 && len(first.Args) > 0 {
+		p.Args = []string{unknown}
+	}
+	if len(p.Env) == 0 {
+		for _, variable := range first.Env {
+			name, _, _ := strings.Cut(variable, "=")
+			p.Env = append(p.Env, name+"="+unknown)
+		}
+	}
+	for _, variable := range first.SecretEnv {
+		name, _, _ := strings.Cut(variable, "=")
+		p.SecretEnv = append(p.SecretEnv, name)
+	}
+	return p
+}
+
 // pieceOf returns the number of the piece that has an item, or -1.
 func (r *Items) pieceOf(index int) int {
 	return sort.Search(len(r.pieces), func(i int) bool { return r.pieces[i].First > index }) - 1
@@ -99,15 +123,15 @@ func (r *Items) openPieceOf(index int) error {
 // and may be empty. Each further one was added by a retry. If they can't be decrypted, OpenFiles ends the batch
 // and returns nil.
 func (s *Service) OpenFiles(ctx context.Context, b *state.Batch) ([][]byte, error) {
-	tars, err := s.tarsOf(b)
+	tars, err := s.TarsOf(b)
 	if err != nil {
 		_, err = s.log.Propose(ctx, s.unreadable(b, err), "end a batch")
 	}
 	return tars, err
 }
 
-// tarsOf decrypts the tars that OpenFiles describes.
-func (s *Service) tarsOf(b *state.Batch) ([][]byte, error) {
+// TarsOf decrypts the tars that OpenFiles describes.
+func (s *Service) TarsOf(b *state.Batch) ([][]byte, error) {
 	tars := make([][]byte, 1)
 	for number, p := range b.Pieces {
 		if p.First < b.Items {

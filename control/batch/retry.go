@@ -54,6 +54,7 @@ func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Bat
 		return nil, err
 	}
 	b.RetryOf, b.ItemFilesOf, b.SharedFilesOf, b.Name, b.Columns = r.Of.ID(), r.Of.ItemFilesOf, r.Of.SharedFilesOf, r.Of.Name, r.Of.Columns
+	b.Pattern.Args = r.Of.Pattern.Args // the variables may have new values
 	return s.Submit(ctx, b, d)
 }
 
@@ -97,7 +98,7 @@ func (s *Service) copyItems(ctx context.Context, r Retry, d *Draft) error {
 // copyTars completes a draft with the earlier tars and the new ones, and returns their size. A tar that
 // is in the object store is copied later, by the leader.
 func (s *Service) copyTars(r Retry, d *Draft) (size int64, err error) {
-	tars, err := s.tarsOf(r.Of)
+	tars, err := s.TarsOf(r.Of)
 	if err != nil {
 		return 0, err
 	}

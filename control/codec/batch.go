@@ -16,7 +16,7 @@ import (
 // MaxBatchHead is the longest first line of a batch in bytes: a task, and its files_tar in base64.
 var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFiles)
 
-// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line, except for Columns.
+// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line, except for Columns and Pattern.
 type BatchHead struct {
 	Request
 	ItemFiles  bool
@@ -25,6 +25,7 @@ type BatchHead struct {
 	Halt       state.Halt
 	Name       string
 	Columns    []string
+	Pattern    state.ItemPattern
 	AllowEmpty bool
 	Timing     *state.Timing   // only for a schedule
 	secret     map[string]bool // the names in secret_env
@@ -48,6 +49,7 @@ func parseHead(line []byte, more func(*strictjson.Fields, *BatchHead)) (*BatchHe
 		h.Webhook = parseWebhook(o)
 		h.ItemFiles = o.Bool("item_files")
 		h.Name, h.Columns = parseName(o), parseColumns(o)
+		h.Pattern = parsePattern(o)
 		h.AllowEmpty = o.Bool("allow_empty") || h.Name != ""
 		if o.Member("task") == nil {
 			o.Faults.Add(o.At("task"), "", `is missing; the first line must be like {"task":{"image":"busybox"}}, and each following line is an item`)
@@ -63,7 +65,7 @@ func parseHead(line []byte, more func(*strictjson.Fields, *BatchHead)) (*BatchHe
 		t.Done()
 		checkTemplate(t, &h.Spec)
 		h.secret = namesOf(h.Secrets.Env)
-		ofTask, rest := h.Canonical, without(without(o.Value, "task"), "columns")
+		ofTask, rest := h.Canonical, without(without(without(o.Value, "task"), "columns"), "item_pattern")
 		h.Canonical = func() []byte { return slices.Concat(ofTask(), strictjson.Canonical("batch", rest)) }
 	})
 	return h, err
@@ -85,6 +87,21 @@ func parseColumns(o *strictjson.Fields) []string {
 		o.Faults.Add(o.At("columns"), task.CodeTooLarge, "may have at most %s together; leave out some columns", api.Size(api.MaxBodyV2))
 	}
 	return columns
+}
+
+// parsePattern reads the pattern of a batch's items. It drops a long one, because the batch runs without it too.
+func parsePattern(o *strictjson.Fields) state.ItemPattern {
+	const maxBytes = 16 << 10
+	given := o.Object("item_pattern")
+	if given == nil {
+		return state.ItemPattern{}
+	}
+	p := state.ItemPattern{Args: given.Texts("args"), Env: given.Texts("env")}
+	given.Done()
+	if p.Bytes() > maxBytes {
+		return state.ItemPattern{}
+	}
+	return p
 }
 
 // DropFiles removes the files that would be stored for the items. It is for a batch that has no items.
@@ -199,6 +216,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 	v.Paused = b.AwaitsResume()
 	v.Name, v.Columns, v.Scheduled = b.Name, b.Columns, b.InputOf != ""
 	v.CatchUpAt = b.CatchUpAt
+	v.ItemPattern = api.ItemPattern{Args: b.Pattern.Args, Env: b.Pattern.Env}
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished

@@ -44,8 +44,12 @@ func ParseAdoption(body []byte) (webhook *target.Target, err error) {
 // RenderSchedule returns the part of a schedule that its input has.
 func RenderSchedule(input *state.Batch) api.Schedule {
 	t, when := input.Template, input.Timing
-	return api.Schedule{Name: when.Name, Owner: t.Owner, SubmittedBy: t.SubmittedBy, Timing: api.Timing{Cron: when.Cron, TimeZone: when.TimeZone, Overlap: when.Overlap},
+	v := api.Schedule{Name: when.Name, Owner: t.Owner, SubmittedBy: t.SubmittedBy, Timing: api.Timing{Cron: when.Cron, TimeZone: when.TimeZone, Overlap: when.Overlap},
 		Next: []time.Time{}, Runs: []api.ScheduleRun{}, Items: input.Items, Webhook: len(t.Webhook) > 0, UpdatedAt: input.StoredAt, Spec: renderSpec(&t.Spec)}
+	v.Parallel, v.Rate = input.Parallel, input.Rate
+	v.Halt = renderHalt(input.Halt)
+	v.ItemFiles = input.HoldsItemFiles()
+	return v
 }
 
 // RenderRun returns a run of a schedule as the API shows it. b is the run's batch, and is needed only while that is unfinished.

@@ -48,6 +48,7 @@ type Submission struct {
 	Halt      state.Halt
 	Name      string
 	Columns   []string
+	Pattern   state.ItemPattern
 	Timing    *state.Timing // makes the batch the input of a schedule
 	Retry     batch.Retry
 }
@@ -210,6 +211,9 @@ func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submissio
 	b.Parallel, b.Rate, b.Halt, b.Name, b.Columns, b.Timing = s.Parallel, s.Rate, s.Halt, s.Name, s.Columns, s.Timing
 	if s.Retry.Of != nil {
 		return a.Batches.Retry(ctx, b, s.Retry)
+	}
+	if a.State.Snapshot().LogVersion() >= state.LogVersionReadBack { // the batch runs without it too
+		b.Pattern = s.Pattern
 	}
 	if s.ItemFiles {
 		b.ItemFilesOf = b.ID()

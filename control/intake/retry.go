@@ -32,13 +32,13 @@ func (a *Admission) inherit(s *Submission) error {
 		return nil
 	}
 	// Listed files are created after all tars, so they would replace the new files.
-	listed, err := tarOf(s.Spec.Files, a.Now())
+	listed, err := TarOf(s.Spec.Files, a.Now())
 	s.Spec.Files, s.Retry.Tars = nil, slices.Concat([][]byte{listed}, s.Retry.Tars)
 	return err
 }
 
-// tarOf returns a tar that creates the files.
-func tarOf(files []task.File, changed time.Time) ([]byte, error) {
+// TarOf returns a tar that creates the files.
+func TarOf(files []task.File, changed time.Time) ([]byte, error) {
 	var packed bytes.Buffer
 	w := tar.NewWriter(&packed)
 	for _, f := range files {

@@ -168,6 +168,9 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
 		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems, Name: asked.Name, Columns: asked.Columns, Timing: asked.Timing,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, SharedFilesOf: asked.SharedFilesOf, StoredAt: c.now}
+	if c.logVersion >= LogVersionReadBack {
+		b.Pattern = asked.Pattern
+	}
 	if b.Timing != nil {
 		if err := c.refuseInput(b); err != nil {
 			return Outcome{Err: err}

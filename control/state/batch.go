@@ -37,6 +37,7 @@ type Batch struct {
 	Name       string
 	Superseded bool
 	Columns    []string // the header of the table that the items were made from
+	Pattern    ItemPattern
 
 	// Timing is set if the batch is the input of a schedule. InputOf is set if the batch is a run of a schedule, and
 	// names the input whose Pieces it shares.
@@ -86,6 +87,18 @@ type Batch struct {
 	Queued, Held, Running int
 	Succeeded, Cancelled  int
 	Records               ItemRecords
+}
+
+// ItemPattern has the arguments and variables of a batch's items with their placeholders, as the client has described
+// them. It is only shown, and may be empty.
+type ItemPattern struct{ Args, Env []string }
+
+// Bytes estimates the memory for the pattern.
+func (p ItemPattern) Bytes() (n int64) {
+	for _, word := range slices.Concat(p.Args, p.Env) {
+		n += 16 + int64(len(word))
+	}
+	return n
 }
 
 // Piece is an encrypted part of a batch. Package batch knows its format.

@@ -28,7 +28,7 @@ func (b *Batch) Bytes() int64 {
 
 // inputBytes estimates the memory for what the caller has sent.
 func (b *Batch) inputBytes() int64 {
-	n := Size(b.Template) + b.PieceBytes + b.itemFilesMemory()
+	n := Size(b.Template) + b.PieceBytes + b.itemFilesMemory() + b.Pattern.Bytes()
 	for _, column := range b.Columns {
 		n += 16 + int64(len(column))
 	}

@@ -136,6 +136,10 @@ const LogVersionKeyLifetimes = 10
 // SettleRun.RewindTo, and in which the newest runs of schedules are the last batches to be displaced.
 const LogVersionCatchUps = 10
 
+// LogVersionReadBack is the first log version with Batch.Pattern, and with the cron expressions of
+// crontab.NeedsNewParser.
+const LogVersionReadBack = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

@@ -35,6 +35,7 @@ package version
 //	   revocations, rotations and changed secrets are noted until a backup has them;
 //	   an outage does not use up the time of a saved sandbox;
 //	   the holes of sparse files do not count towards an image's size;
+//	   batches have the pattern of their items; cron expressions whose step leaves one value;
 //	   a caller withdraws only its own resume; pauses of sandboxes whose machine does not respond;
 //	   reasons name failed saves; a resume that every node interrupts fails;
 //	   keys can be rotated, can expire, and have a last day of use; the role read; schedules can be adopted;

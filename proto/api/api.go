@@ -51,7 +51,8 @@ const (
 	// HeaderWarningEvents, with the value "true", asks for ExecEvent.Warning. Earlier clients fail on such an event.
 	HeaderWarningEvents = "X-ECS-Warning-Events"
 
-	// HeaderNotice tells people what the space of a deleted task, batch, image or paused sandbox waits for.
+	// HeaderNotice tells people what the space of a deleted task, batch, image or paused sandbox waits for,
+	// and which schedules use a deleted secret or image.
 	HeaderNotice = "X-ECS-Notice"
 )
 

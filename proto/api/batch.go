@@ -51,6 +51,16 @@ type BatchRequest struct {
 	// Columns is the header of the table that the items were made from, for BatchItem.Row. Names may be empty or
 	// repeated. Columns do not count when requests with the same idempotency key are compared.
 	Columns []string `json:"columns,omitempty"`
+	// ItemPattern lets the cluster show the whole command. It does not count for the idempotency key either.
+	ItemPattern ItemPattern `json:"item_pattern,omitzero"`
+}
+
+// ItemPattern shows people what the items of a batch add to its task, with {column} or {} where they differ. In
+// a response, "..." stands for what the request has not described.
+type ItemPattern struct {
+	Args      []string `json:"args,omitempty"`
+	Env       []string `json:"env,omitempty"`        // KEY=value
+	SecretEnv []string `json:"secret_env,omitempty"` // names only, and only in responses
 }
 
 // CheckName returns an error unless name can be the name of a batch or a schedule. Every ID begins with 0
@@ -170,7 +180,8 @@ type Batch struct {
 	// ResultsGone is how many results the cluster has deleted although the batch still exists.
 	ResultsGone int `json:"results_gone,omitzero"`
 	// Warning says what may not work as meant and what to do about it, for example that the cluster cannot keep all
-	// results of the batch. Only the answer to a submission, a retry or an update has it.
+	// results of the batch. It is for the response to a submission, a retry or an update. Client.Batch returns one
+	// only if the batch has the name of a schedule that has not started it.
 	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`
@@ -195,8 +206,9 @@ type Batch struct {
 	FinishedAt     time.Time     `json:"finished_at,omitzero"`
 	// FilesStored means that the object store has the files that Spec.AwaitFiles announces.
 	FilesStored bool `json:"files_stored,omitempty"`
-	// Spec is what the items have in common.
-	Spec Spec `json:"spec"`
+	// Spec is what the items have in common, and ItemPattern what each of them adds.
+	Spec        Spec        `json:"spec"`
+	ItemPattern ItemPattern `json:"item_pattern,omitzero"`
 }
 
 // Finished reports whether every item has its result.

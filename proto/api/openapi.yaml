@@ -1780,6 +1780,53 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
+  /v2/schedules/{name}/input:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    get:
+      tags: [schedules]
+      operationId: getScheduleInput
+      summary: Read the items of a schedule
+      description: 'Returns the items of one of the caller''s schedules, in their order. Secrets are never returned. Each call is audited.'
+      parameters:
+        - {name: cursor, in: query, description: 'To get the next page, pass the `next_cursor` of the previous page.', schema: {type: string}}
+        - {name: owner, in: query, description: 'The caller''s own key or team. Every other owner is refused, even for an admin.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: One page of items
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ScheduleInput'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no such schedule (`not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The schedule has been replaced since the first page (`stale`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/schedules/{name}/files:
+    parameters: [{$ref: '#/components/parameters/scheduleName'}]
+    get:
+      tags: [schedules]
+      operationId: getScheduleFiles
+      summary: Download the files of a schedule
+      description: 'Returns the files that an item of one of the caller''s schedules gets, with those that all items share. Each call is audited.'
+      parameters:
+        - {name: item, in: query, description: 'The index of the item, from 0', schema: {type: integer, minimum: 0, default: 0}}
+        - {name: owner, in: query, description: 'The caller''s own key or team. Every other owner is refused, even for an admin.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The files as a tar archive
+          content: {application/x-tar: {}}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, or `owner` names another owner (`forbidden`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no such schedule (`not_found`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/schedules/{name}/adopt:
     parameters: [{$ref: '#/components/parameters/scheduleName'}]
     post:
@@ -4313,7 +4360,17 @@ components:
         item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
         name: {type: string, pattern: '^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$', description: 'Makes the batch the newest run of this name, which `GET /v2/batches/{id}` then finds. The keys of a team share their names.'}
         allow_empty: {type: boolean, description: 'Accepts a batch without items, which finishes at once and takes no files. A batch with a `name` may always be empty.'}
+        item_pattern: {$ref: '#/components/schemas/ItemPattern'}
         columns: {type: array, items: {type: string}, description: 'The header of the table that the items were made from, with a name for each cell of an item''s `row`. The columns are ignored when requests with the same `Idempotency-Key` are compared.'}
+
+    ItemPattern:
+      type: object
+      additionalProperties: false
+      description: 'Shows people what the items add to the task, with `{column}` or `{}` where they differ. It has no effect, and does not count for the `Idempotency-Key`. In a response, `...` stands for what the request has not described in at most 16 KiB.'
+      properties:
+        args: {type: array, items: {type: string}, description: 'The rest of the command'}
+        env: {type: array, items: {type: string}, description: 'The variables, each written as `KEY=value`'}
+        secret_env: {type: array, items: {type: string}, description: 'The names of the first item''s secret variables. Only responses have this field.'}
 
     BatchHalt:
       type: object
@@ -4387,7 +4444,7 @@ components:
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'The number of items, counted from the first item, whose own files are in the object store'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. Only the response to a submission, a retry or an update has this field.'}
+        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. It is for the response to a submission, a retry or an update. `GET /v2/batches/{id}` has it only if the batch has the name of a schedule that has not started it.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
         retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
         name: {type: string, description: 'The name with which the batch was submitted. A retry has the name of the batch that it repeats.'}
@@ -4401,6 +4458,7 @@ components:
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the batch'}
         finished_at: {type: string, format: date-time, description: 'When the last item got its result. The field is absent until then.'}
         files_stored: {type: boolean, description: 'The object store has the files that the batch waited for because of `await_files`'}
+        item_pattern: {$ref: '#/components/schemas/ItemPattern'}
         spec: {$ref: '#/components/schemas/Spec'}
 
     BatchWebhook:
@@ -4588,6 +4646,7 @@ components:
         rate: {type: number, minimum: 0.00001, maximum: 1000000, description: 'How many items may start per second, including later attempts. By default there is no limit. Starts are spaced evenly, and unused time is not saved up for a burst. Starts on an overloaded node are less even.'}
         halt: {$ref: '#/components/schemas/BatchHalt'}
         item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
+        item_pattern: {$ref: '#/components/schemas/ItemPattern'}
         columns: {type: array, items: {type: string}, description: 'The header of the table that the items were made from, with a name for each cell of an item''s `row`. The columns are ignored when requests with the same `Idempotency-Key` are compared.'}
 
     ScheduleAdoption:
@@ -4626,7 +4685,14 @@ components:
         webhook: {type: boolean, description: 'The schedule has a webhook'}
         updated_at: {type: string, format: date-time, description: 'When the schedule was created or last replaced'}
         upload: {type: string, description: 'While the new schedule waits for its files, the id with which you send them to the routes of batches'}
-        warning: {type: string, description: 'A warning about the input or the adoption. Only the responses that store or adopt the schedule have this field.'}
+        warning: {type: string, description: 'A warning about the times, the command, the input or the adoption. Only the responses that store or adopt the schedule have this field.'}
+        replaced: {type: string, description: 'The key, the times and the command of the earlier schedule of this name, for people. Only the response that stores the schedule has this field.'}
+        item_pattern: {$ref: '#/components/schemas/ItemPattern', description: 'What each item adds to `spec`. Lists omit this field.'}
+        columns: {type: array, items: {type: string}, description: 'The `columns` with which the schedule was stored. Lists omit this field.'}
+        parallel: {type: integer, description: How many items may be queued or running as tasks at the same time}
+        rate: {type: number, description: 'How many items may start per second. The field is absent if there is no limit.'}
+        halt: {$ref: '#/components/schemas/BatchHalt'}
+        item_files: {type: boolean, description: Each item has files of its own}
         spec: {$ref: '#/components/schemas/Spec'}
 
     ScheduleRun:
@@ -4642,6 +4708,14 @@ components:
         reason: {type: string, description: 'Why the run did not start'}
         batch: {type: string, description: 'The id of the run''s batch. The field is absent if the run did not start.'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
+
+    ScheduleInput:
+      type: object
+      additionalProperties: false
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/BatchItem'}, description: 'One page of items, without their `secret_env`. An item without a `stdin` of its own has that of the task.'}
+        next_cursor: {type: string, description: 'The `cursor` with which you get the next page. The field is absent on the last page.'}
 
     ScheduleList:
       type: object

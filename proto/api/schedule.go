@@ -55,7 +55,17 @@ type Schedule struct {
 	Upload string `json:"upload,omitempty"`
 	// Warning is as in Batch. Client.AdoptSchedule can return one too.
 	Warning string `json:"warning,omitempty"`
-	Spec    Spec   `json:"spec"`
+	// Replaced describes the earlier schedule of this name for people. Only the response that stores a schedule has it.
+	Replaced string `json:"replaced,omitempty"`
+
+	// These are as in Batch. Lists of schedules omit ItemPattern and Columns.
+	Spec        Spec        `json:"spec"`
+	ItemPattern ItemPattern `json:"item_pattern,omitzero"`
+	Columns     []string    `json:"columns,omitempty"`
+	Parallel    int         `json:"parallel,omitzero"`
+	Rate        float64     `json:"rate,omitzero"`
+	Halt        *BatchHalt  `json:"halt,omitempty"`
+	ItemFiles   bool        `json:"item_files,omitempty"`
 }
 
 // The reasons for which a schedule needs attention.
@@ -123,7 +133,7 @@ func (r ScheduleRun) Details() string {
 	if r.Manual {
 		text += " (started on request)"
 	} else if !r.Until.IsZero() {
-		text += " (all runs since " + r.DueAt.Format("2006-01-02 15:04") + ")"
+		text += " (all runs since " + r.DueAt.Format("2006-01-02 15:04 -07:00") + ")"
 	}
 	return text
 }

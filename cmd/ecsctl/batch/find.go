@@ -105,6 +105,9 @@ func findByName(ctx context.Context, e *cli.Env, client *api.Client, name string
 	if e.Say("%s is %s", name, origin(first, client)); len(found) > 1 {
 		e.Say("its last retry is %s", origin(s.last(), client))
 	}
+	if first.Warning != "" {
+		e.Say("warning: %s", cli.Printable(first.Warning))
+	}
 	return s, nil
 }
 

@@ -158,6 +158,17 @@ func fill(words []pattern.Pattern, v pattern.Values) (filled []string) {
 // commonCommand returns the beginning of the command, which all items share.
 func (p *plan) commonCommand() []string { return fill(p.command[:p.common], pattern.Values{}) }
 
+// itemPattern describes what item returns. It has no secrets, whose patterns may be secret too.
+func (p *plan) itemPattern() (described api.ItemPattern) {
+	for _, word := range p.command[p.common:] {
+		described.Args = append(described.Args, word.String())
+	}
+	for _, variable := range p.env {
+		described.Env = append(described.Env, variable.String())
+	}
+	return described
+}
+
 // item returns the item for a record, without its name and cells.
 func (p *plan) item(r record) api.BatchItem {
 	return api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values), SecretEnv: p.secretsOf(r)}
@@ -238,15 +249,20 @@ func encodedSize(item api.BatchItem) int {
 	return len(encoded) + 1
 }
 
-// submit submits the items. If the cluster takes them only that way, it leaves out their line numbers, and then their names and
-// cells too. It never leaves out what --csv prints.
+// submit submits the items. If the cluster takes them only that way, it leaves out their pattern, their line numbers,
+// and then their names and cells too. It never leaves out what --csv prints.
 func (p *plan) submit(ctx context.Context, client *api.Client, request api.BatchRequest, key string) (*api.Batch, error) {
 	unnumbered := func(r record) api.BatchItem {
 		item := p.labelledItem(r)
 		item.Line = 0
 		return item
 	}
+	request.ItemPattern = p.itemPattern()
 	b, err := client.StreamBatch(ctx, request, p.items(p.labelledItem), key)
+	if isTooOldFor(err, "item_pattern") {
+		request.ItemPattern = api.ItemPattern{}
+		b, err = client.StreamBatch(ctx, request, p.items(p.labelledItem), key)
+	}
 	if isTooOldFor(err, "line") {
 		b, err = client.StreamBatch(ctx, request, p.items(unnumbered), key)
 	}

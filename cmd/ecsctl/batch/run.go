@@ -85,6 +85,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	}
 	withCluster := cli.Call(e, c, r.run).RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
+		run.WarnOfLateFlag(e.Console, flags)
 		if r.dryRun {
 			return r.run(c.Context(), nil, args)
 		}

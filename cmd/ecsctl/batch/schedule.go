@@ -9,7 +9,13 @@ import (
 
 // schedule stores the batch as a schedule, instead of starting it.
 func (r *runner) schedule(ctx context.Context, client *api.Client, p *plan, request api.BatchRequest) error {
-	stored, err := client.ScheduleBatch(ctx, api.ScheduleRequest{Timing: r.template.Schedule().Timing, BatchRequest: request}, p.items(p.labelledItem))
+	timed := api.ScheduleRequest{Timing: r.template.Schedule().Timing, BatchRequest: request}
+	timed.ItemPattern = p.itemPattern()
+	stored, err := client.ScheduleBatch(ctx, timed, p.items(p.labelledItem))
+	if isTooOldFor(err, "item_pattern") {
+		timed.ItemPattern = api.ItemPattern{}
+		stored, err = client.ScheduleBatch(ctx, timed, p.items(p.labelledItem))
+	}
 	if err != nil {
 		return p.explain(schedules.Explain(err))
 	}

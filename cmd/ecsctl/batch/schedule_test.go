@@ -12,6 +12,7 @@ func TestMistakesInAScheduleAreRefusedWithoutACluster(t *testing.T) {
 		"--name a --schedule=":                          `"0 3 * * *"`,
 		"--name a --schedule 0 3 * * *":                 `"0 3 * * *"`,
 		"--name a --schedule @daily --time-zone Berlin": "Europe/Berlin",
+		"--name a --schedule @daily --schedule @hourly": "only once",
 		"--schedule @daily":                             "needs --name",
 		"--name= --schedule @daily":                     "cannot be a name",
 		"--name a --time-zone UTC":                      "need --schedule",

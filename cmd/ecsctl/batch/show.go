@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/tasks"
+	"ecs/internal/text/shellwords"
 	"ecs/proto/api"
 )
 
@@ -162,7 +162,7 @@ func showBatch(w io.Writer, b *api.Batch, now time.Time, retries ...*api.Batch) 
 	}
 	s.Line("Webhook", webhookText(b.Webhook, now))
 	s.Line("Image", b.Spec.Image)
-	s.Line("Command", shellescape.QuoteCommand(b.Spec.Command))
+	s.Line("Command", shellwords.Join(slices.Concat(b.Spec.Command, b.ItemPattern.Args)))
 	if b.Spec.FilesTarBytes > 0 {
 		s.Line("Files", cli.BytesText(b.Spec.FilesTarBytes)+" as a tar")
 	}

@@ -79,6 +79,7 @@ could not run it, or the program succeeded but its output or files did not all a
 			if err := o.schedule.Check(); err != nil {
 				return cli.Exit(cli.ExitService, err)
 			}
+			WarnOfLateFlag(e.Console, c.Flags())
 			if o.schedule.Given() {
 				if err := (&Template{options: *o, flags: c.Flags()}).scheduleTask(c.Context(), e, args); err != nil {
 					return cli.Exit(cli.ExitService, err)

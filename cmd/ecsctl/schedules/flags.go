@@ -22,13 +22,26 @@ const cancelWithin = 5 * time.Second
 // Flags are the flags with which ecsctl run and ecsctl batch run store a schedule.
 type Flags struct {
 	api.Timing
-	set *pflag.FlagSet
+	set   *pflag.FlagSet
+	crons []string // the different values of --schedule
+}
+
+// cronValue is the value of --schedule.
+type cronValue Flags
+
+func (v *cronValue) String() string { return v.Cron }
+
+func (v *cronValue) Type() string { return "string" }
+
+func (v *cronValue) Set(cron string) error {
+	v.Cron, v.crons = cron, slices.Compact(append(v.crons, cron))
+	return nil
 }
 
 // Declare declares the flags.
 func (f *Flags) Declare(set *pflag.FlagSet) {
 	f.set = set
-	set.StringVar(&f.Cron, "schedule", "", "run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces the schedule of that name")
+	set.Var((*cronValue)(f), "schedule", "run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces the schedule of that name")
 	set.StringVar(&f.TimeZone, "time-zone", "", "`ZONE` of --schedule, such as Europe/Berlin (default UTC)")
 	set.BoolVar(&f.Overlap, "overlap", false, "start a scheduled run even if the previous one has not finished, instead of skipping it")
 }
@@ -43,6 +56,10 @@ func (f *Flags) Check() error {
 			return errors.New("--time-zone and --overlap need --schedule, as in --schedule '0 3 * * *'")
 		}
 		return nil
+	}
+	if len(f.crons) > 1 {
+		return errors.New("--schedule can be given only once: list the times, as in '0 3,15 * * *', " +
+			"or store a second schedule with another name")
 	}
 	zone, err := crontab.Zone(f.TimeZone)
 	if err != nil {
@@ -76,6 +93,7 @@ func Complete(ctx context.Context, e *cli.Env, client *api.Client, s *api.Schedu
 	if s.Warning != "" {
 		e.Say("warning: %s", cli.Printable(s.Warning))
 	}
+	replaced := s.Replaced
 	if s.Upload != "" {
 		if err := upload(ctx, client, s.Upload, send); err != nil {
 			return fmt.Errorf("the files of schedule %s can't be sent, so repeat this command; any earlier schedule of that name stays until they have arrived: %w", s.Name, err)
@@ -85,6 +103,9 @@ func Complete(ctx context.Context, e *cli.Env, client *api.Client, s *api.Schedu
 		}
 	}
 	e.Say("schedule %s is stored with %s; %s", s.Name, cli.Count(s.Items, "item"), outlook(s))
+	if replaced != "" {
+		e.Say("it replaces %s", cli.Cell(replaced))
+	}
 	return nil
 }
 

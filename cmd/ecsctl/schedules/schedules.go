@@ -15,7 +15,7 @@ import (
 // Command is `ecsctl schedules`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("schedules", "Manage the batches and tasks that --schedule has stored", listCommand(e), showCommand(e),
-		startCommand(e), adoptCommand(e),
+		inputCommand(e), filesCommand(e), startCommand(e), adoptCommand(e),
 		changeCommand(e, "pause", "Make schedules skip their runs; a run that has started continues", (*api.Client).PauseSchedule),
 		changeCommand(e, "resume", "End the pause of schedules, without making up for skipped runs", (*api.Client).ResumeSchedule),
 		changeCommand(e, "rm", "Remove schedules and their input; their runs and results remain",

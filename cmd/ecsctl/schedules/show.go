@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
@@ -90,7 +89,7 @@ func outlook(s *api.Schedule) string {
 }
 
 func showCommand(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "show NAME", Short: "Show a schedule with its next times and its last 20 runs", Args: names(cli.ExactlyOne), Example: "  ecsctl schedules show prices"}
+	c := &cobra.Command{Use: "show NAME", Short: "Show a schedule with its command, its settings, its next times and its last 20 runs", Args: names(cli.ExactlyOne), Example: "  ecsctl schedules show prices"}
 	owner := ownerFlag(c)
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Schedule, error) {
 		s, err := client.Schedule(ctx, api.ScheduleRef{Name: args[0], Owner: *owner})
@@ -110,9 +109,8 @@ func show(w io.Writer, s *api.Schedule) error {
 		sheet.Line("Next", at.Format("Mon "+inZone))
 	}
 	sheet.Line("Items", strconv.Itoa(s.Items))
-	sheet.Line("Image", s.Spec.Image)
-	sheet.Line("Command", shellescape.QuoteCommand(s.Spec.Command))
-	sheet.Line("Stored secrets", shellescape.QuoteCommand(s.Spec.Secrets))
+	showProgram(sheet, s)
+	showSettings(sheet, s)
 	sheet.Line("Runs may overlap", yes[s.Overlap])
 	sheet.Line("Webhook", yes[s.Webhook])
 	sheet.Line("Stored", cli.When(s.UpdatedAt, time.Now()))

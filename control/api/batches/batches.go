@@ -118,6 +118,8 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	v := codec.RenderBatch(b)
 	h.explain(r.Context(), b, &v)
 	v.Webhook = h.webhookOf(r.Context(), b)
+	v.ItemPattern = h.Batches.PatternOf(b)
+	v.Warning = h.nameWarning(b)
 	if byName {
 		v.OutdatedBecause = h.Schedules.WhyOutdated(h.State.Snapshot(), r.Caller.Owner, b.Name, b)
 	}
@@ -157,7 +159,7 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 			page.Next = page.Batches[n-1].ID
 			break
 		}
-		page.Batches, size = append(page.Batches, codec.RenderListedBatch(b)), size+state.Size(b.Template)
+		page.Batches, size = append(page.Batches, codec.RenderListedBatch(b)), size+state.Size(b.Template)+b.Pattern.Bytes()
 	}
 	return route.WriteJSON(w, http.StatusOK, page)
 }

@@ -29,28 +29,29 @@ func (h *Resource) retry(w http.ResponseWriter, r *route.Request) error {
 	if old.Timing != nil {
 		return route.Refusal(api.CodeNothingToRetry, "this is the input of a schedule, and not one of its runs")
 	}
-	work, err := h.readRetry(r, old)
+	work, warning, err := h.readRetry(r, old)
 	if err != nil {
 		return err
 	}
 	r.RemoveDeadline() // finding the results that are gone takes a look at each
-	return h.accept(w, r, work)
+	return h.accept(w, r, work, warning)
 }
 
 // readRetry parses the body of a retry within the memory that its owner has for submitting batches.
-func (h *Resource) readRetry(r *route.Request, old *state.Batch) (work intake.Submission, err error) {
+func (h *Resource) readRetry(r *route.Request, old *state.Batch) (work intake.Submission, warning string, err error) {
 	from, err := r.OpenBody()
 	if err != nil {
-		return work, err
+		return work, "", err
 	}
 	memory := h.Batches.NewDraft(r.Caller.Owner)
 	defer memory.Close()
 	body, err := readCharged(from, memory)
 	if err != nil {
-		return work, err
+		return work, "", err
 	}
 	head, retry, err := codec.ParseBatchRetry(body, old)
-	return intake.Submission{Request: head.Request, Retry: retry, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt}, err
+	work = intake.Submission{Request: head.Request, Retry: retry, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt}
+	return work, h.retryWarning(old, body), err
 }
 
 // readCharged reads a body that is one JSON object, and charges a draft with the memory for parsing it.

@@ -18,6 +18,7 @@ import (
 	"ecs/control/observe/history"
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/crontab"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -37,6 +38,8 @@ func (h *Schedules) Routes() []route.Route {
 		{Method: "GET", Path: "/v2/schedules", Role: access.Read, Handle: h.list, Query: "limit cursor owner"},
 		{Method: "PUT", Path: "/v2/schedules/:name", Role: access.Run, Handle: h.put, Body: batchBody},
 		{Method: "GET", Path: "/v2/schedules/:name", Role: access.Read, Handle: h.get, Query: "owner"},
+		{Method: "GET", Path: "/v2/schedules/:name/input", Role: access.Run, Handle: h.input, Query: "cursor owner", Audit: route.AuditAlways},
+		{Method: "GET", Path: "/v2/schedules/:name/files", Role: access.Run, Handle: h.files, Query: "item owner", Audit: route.AuditAlways},
 		{Method: "DELETE", Path: "/v2/schedules/:name", Role: access.Run, Handle: h.change(state.ChangeSchedule{Remove: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/pause", Role: access.Run, Handle: h.change(state.ChangeSchedule{Paused: true}), Query: "owner"},
 		{Method: "POST", Path: "/v2/schedules/:name/resume", Role: access.Run, Handle: h.change(state.ChangeSchedule{}), Query: "owner"},
@@ -59,7 +62,14 @@ func (h *Schedules) put(w http.ResponseWriter, r *route.Request) error {
 		h.Batches.refuseAndDrain(w, r, body, err)
 		return nil
 	}
+	if err := h.State.Sync(r.Context()); err != nil {
+		return err
+	}
+	if h.State.Snapshot().LogVersion() < state.LogVersionReadBack && crontab.NeedsNewParser(head.Timing.Cron) {
+		return state.ErrLogVersionPending("a cron expression whose step leaves only one value")
+	}
 	h.Batches.Schedules.NoteLateRuns(r.Caller.Owner, head.Timing)
+	replaced := h.summary(r.Caller.Owner, head.Timing.Name)
 	r.Header.Del(api.HeaderIdempotencyKey) // repeating the request does no harm
 	got, err := h.Submitter.Submit(r, submissionOf(head, draft))
 	if err != nil {
@@ -73,9 +83,7 @@ func (h *Schedules) put(w http.ResponseWriter, r *route.Request) error {
 	} else if v, err = h.describe(r.Caller.Owner, v.Name); err != nil {
 		return err
 	}
-	if v.Warning = h.Batches.Batches.Warning(input); input.Items == 0 {
-		v.Warning = "the input has no items, so every run will be empty"
-	}
+	v.Warning, v.Replaced = h.inputWarning(input), replaced
 	return route.WriteJSON(w, status, v)
 }
 
@@ -119,7 +127,9 @@ func (h *Schedules) describe(owner, name string) (api.Schedule, error) {
 	if s == nil {
 		return api.Schedule{}, state.ErrNoSchedule
 	}
-	return h.Batches.Schedules.Describe(sn, s, shownTimes, len(s.Runs)), nil
+	v := h.Batches.Schedules.Describe(sn, s, shownTimes, len(s.Runs))
+	v.ItemPattern, v.Columns = h.Batches.Batches.PatternOf(s.Input), s.Input.Columns
+	return v, nil
 }
 
 func (h *Schedules) respond(w http.ResponseWriter, s *state.Schedule) error {

@@ -10,8 +10,10 @@ import (
 	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/objectstore/storetest"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
+	"ecs/test/fake/layers"
 )
 
 const nightly = `{"cron":"0 3 * * *","time_zone":"Asia/Tokyo",
@@ -101,5 +103,39 @@ func TestAScheduleSaysWhenItsKeyExpires(t *testing.T) {
 	a := w.Do(http.MethodGet, "/v2/schedules", "", key(access.Key{ID: "bob", Team: "data"})...)
 	if got := apitest.DecodeAs[api.ScheduleList](t, a).Schedules[0].KeyExpiresAt; !got.Equal(ends) {
 		t.Errorf("got %s, want %s", got, ends)
+	}
+}
+
+func TestLikelyMistakesInAScheduleGetAWarning(t *testing.T) {
+	w := apitest.NewWorld(t)
+	for body, want := range map[string]string{
+		strings.Replace(nightly, "* * *", "1-7 * */7", 1):       "sun#1",
+		strings.Replace(nightly, "* * *", "* * 1/2", 1):         "includes Sunday",
+		strings.Replace(nightly, `"date"`, `"date","+\\%F"`, 1): "backslash",
+		strings.Replace(nightly, `"date"`, `"date","+%F"`, 1):   "",
+	} {
+		got := apitest.DecodeAs[api.Schedule](t, w.Do(http.MethodPut, "/v2/schedules/a", body)).Warning
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", body, got, want)
+		}
+	}
+}
+
+func TestRemovingASecretOrAnImageNamesItsSchedules(t *testing.T) {
+	w := apitest.NewSandboxWorld(t, apitest.KeepingFiles(new(storetest.Memory)))
+	w.Pushed("crawler", layers.File("a", "1"))
+	w.Do(http.MethodPut, "/v2/secrets/TOKEN", `{"value":"hush"}`)
+	w.Do(http.MethodPut, "/v2/secrets/UNUSED", `{"value":"hush"}`)
+	for name, task := range map[string]string{
+		"a": `"i","secrets":["T=TOKEN"]`, "b": `"ecs.internal/crawler:latest","secrets":["TOKEN"]`, "c": `"i"`,
+	} {
+		w.Do(http.MethodPut, "/v2/schedules/"+name, `{"cron":"@daily","task":{"image":`+task+`}}`)
+	}
+	for path, want := range map[string]string{"secrets/TOKEN": "a, b", "images/stored?name=crawler": "b", "secrets/UNUSED": ""} {
+		a := w.Do(http.MethodDelete, "/v2/"+path, "", "Authorization", apitest.Basic(apitest.Alice, "a-secret"))
+		_, got, _ := strings.Cut(a.Header.Get(api.HeaderNotice), "stored again: ")
+		if a.Status != http.StatusNoContent || got != want {
+			t.Errorf("%s: got %d and the schedules %q, want %q", path, a.Status, got, want)
+		}
 	}
 }

@@ -44,7 +44,7 @@ func submissionOf(head *codec.BatchHead, draft *batch.Draft) intake.Submission {
 	head.Canonical = func() []byte { return canonical }
 	head.Spec.FilesTar = nil // the draft has it
 	return intake.Submission{Request: head.Request, Items: draft, ItemFiles: head.ItemFiles, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt,
-		Name: head.Name, Columns: head.Columns, Timing: head.Timing}
+		Name: head.Name, Columns: head.Columns, Pattern: head.Pattern, Timing: head.Timing}
 }
 
 // refuseAndDrain sends a refusal and then drains the request's body. The refusal comes first, so that a client that reads
@@ -96,14 +96,14 @@ func (h *Resource) read(body io.Reader, draft *batch.Draft, parseHead func([]byt
 	}
 }
 
-// accept submits a batch, and answers with it.
-func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.Submission) error {
+// accept submits a batch, and answers with it and with the warnings.
+func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.Submission, warnings ...string) error {
 	got, err := h.Submitter.Submit(r, work)
-	return h.respondWithNew(w, r, got.Batch, err)
+	return h.respondWithNew(w, r, got.Batch, err, warnings...)
 }
 
 // respondWithNew answers with a batch that has just been submitted, unless its submission has failed with err.
-func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *state.Batch, err error) error {
+func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *state.Batch, err error, warnings ...string) error {
 	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeKeyConflict {
 		return &api.Problem{Code: api.CodeKeyConflict, Detail: refused.Message, Batch: string(refused.Task)}
 	}
@@ -113,6 +113,6 @@ func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *st
 	r.Details = append(r.Details, slog.String("batch", string(b.ID())), slog.Int("items", b.Items))
 	w.Header().Set("Location", "/v2/batches/"+string(b.ID()))
 	v := codec.RenderBatch(b)
-	v.Warning = h.Batches.Warning(b)
+	v.Warning = joinWarnings(append(warnings, h.Batches.Warning(b), h.nameWarning(b))...)
 	return route.WriteJSON(w, http.StatusAccepted, v)
 }

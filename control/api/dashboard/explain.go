@@ -11,6 +11,7 @@ import (
 
 	"ecs/control/api/dashboard/terminal"
 	"ecs/internal/task/hint"
+	"ecs/internal/text/shellwords"
 	"ecs/proto/api"
 )
 
@@ -47,6 +48,11 @@ func commandOf(s api.Spec) string {
 		return "(no program of its own)"
 	}
 	return cmp.Or(shell(slices.Concat(s.Entrypoint, s.Command)), "(the image's own command)")
+}
+
+// wholeCommand is commandOf for a batch or a schedule, whose items add arguments.
+func wholeCommand(s api.Spec, own api.ItemPattern) string {
+	return cmp.Or(terminal.Plain(shellwords.Join(slices.Concat(s.Entrypoint, s.Command, own.Args))), commandOf(s))
 }
 
 // taskRow puts a task into words.

@@ -14,6 +14,9 @@ type scheduleView struct {
 	Own bool // only its owner may start a run
 }
 
+// SpecJSON returns all settings of the schedule's task.
+func (s scheduleView) SpecJSON() (string, error) { return specJSON(s.Spec) }
+
 // Badge returns the schedule's own state, whatever has become of its runs.
 func (s scheduleView) Badge() badge {
 	switch {

@@ -35,3 +35,15 @@ func TestTheOverviewNamesSchedulesThatNeedAttention(t *testing.T) {
 		"0 of 1 items succeeded", "schedules/prices?owner="+apitest.Alice, "Paused schedules", "schedules/resting")
 	w.Shows(w.SignedIn(apitest.Bob).Get("/ui/"), http.StatusOK, "Everything is all right")
 }
+
+func TestPagesShowTheWholeScheduleAndWhatHasTakenItsName(t *testing.T) {
+	w := apitest.NewWorld(t)
+	const rest = `"task":{"image":"busybox:1","command":["job"],"workdir":"/data"}}` + "\n" + `{"args":["A7","--all"]}`
+	w.Do(http.MethodPut, "/v2/schedules/prices", `{"cron":"0 3 * * *","time_zone":"Asia/Tokyo","parallel":7,`+
+		`"item_pattern":{"args":["{sku}","--all"]},`+rest, "Content-Type", "application/x-ndjson")
+	alice := w.SignedIn(apitest.Alice)
+	w.Shows(alice.Get("/ui/schedules"), http.StatusOK, "03:00</time> Asia/Tokyo")
+	w.Shows(alice.Get("/ui/schedules/prices"), http.StatusOK, "job {sku} --all", "up to 7", "/data", "</time> in Asia/Tokyo")
+	w.Do(http.MethodPost, "/v2/batches", `{"name":"prices",`+rest)
+	w.Shows(alice.Get("/ui/batches/prices"), http.StatusOK, "job ...", "has not started this batch")
+}

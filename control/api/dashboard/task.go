@@ -3,14 +3,11 @@ package dashboard
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
-	"ecs/control/api/dashboard/terminal"
 	"ecs/proto/api"
 )
 
@@ -53,21 +50,17 @@ func taskPage(t *request) error {
 	if v.Times != nil {
 		v.Timings = waterfallOf(v.Times)
 	}
-	var spec strings.Builder
-	enc := json.NewEncoder(&spec)
-	enc.SetEscapeHTML(false) // the template does that
-	enc.SetIndent("", "  ")
-	if err := enc.Encode(v.Spec); err != nil {
+	spec, err := specJSON(v.Spec)
+	if err != nil {
 		return fmt.Errorf("show the spec of %s: %w", v.ID, err)
 	}
-	v.SpecJSON = terminal.Plain(spec.String())
+	v.SpecJSON = spec
 	if v.Failed() && v.Operates && v.NodeName != "" && time.Since(v.FinishedAt) < blameNodeFor {
 		if n := new(nodeRow); t.v.Ask("/v2/nodes/"+url.PathEscape(v.Node), &n.Node) == nil && (n.Status == "lost" || n.Unfit != "" || len(n.SetAside) > 0 && v.ExitCode == nil) && n.Sick() &&
 			(n.Status != "lost" || v.Outcome == api.OutcomeNodeLost) {
 			v.SickNode = n
 		}
 	}
-	var err error
 	if v.Shown, err = shownAttempt(t, &v.Task); err != nil {
 		return err
 	}

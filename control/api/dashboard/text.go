@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"strconv"
@@ -69,6 +70,16 @@ func shell(args []string) string {
 		quoted[i] = terminal.Plain(shellescape.Quote(a))
 	}
 	return strings.Join(quoted, " ")
+}
+
+// specJSON formats a spec as the API has it.
+func specJSON(s api.Spec) (string, error) {
+	var spec strings.Builder
+	enc := json.NewEncoder(&spec)
+	enc.SetEscapeHTML(false) // the template does that
+	enc.SetIndent("", "  ")
+	err := enc.Encode(s)
+	return terminal.Plain(spec.String()), err
 }
 
 // cores formats thousandths of a core as cores.

@@ -14,6 +14,7 @@ import (
 	"ecs/control/state"
 	"ecs/control/store/images"
 	"ecs/internal/access"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -161,6 +162,11 @@ func (h *Stored) remove(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	route.NoteHeldLayers(w, before, h.State.Snapshot(), owner, image.Digest)
+	uses := func(s *task.Spec) bool {
+		spec := *s // Resolve changes it
+		return before.Images().Resolve(owner, &spec) == nil && h.State.Snapshot().Images().Resolve(owner, &spec) != nil
+	}
+	route.NoteSchedules(w, h.State.Snapshot(), owner, "the image "+name, uses)
 	return route.NoContent(w, nil)
 }
 

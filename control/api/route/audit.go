@@ -29,7 +29,7 @@ type AuditPolicy int
 // The policies.
 const (
 	AuditChanges AuditPolicy = iota // every request but GET and HEAD
-	AuditAlways                     // reads too; for routes that read from inside a task's container
+	AuditAlways                     // reads too; for routes that read from inside a task's container, or a schedule's input
 	AuditNever                      // for the many small requests of a terminal; they are also logged only at the level debug
 )
 

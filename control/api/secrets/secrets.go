@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"ecs/control/api/route"
 	"ecs/control/codec"
 	"ecs/control/observe/history"
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/task"
 	"ecs/internal/task/secretform"
 	"ecs/proto/api"
 )
@@ -78,6 +80,10 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 	found, err := h.Secrets.Remove(r, owner, name)
 	if err == nil && !found {
 		return route.Refusal(api.CodeNotFound, fmt.Sprintf("%s has no secret %s; `ecsctl secrets ls` lists the names", route.OwnerText(r, owner), name))
+	}
+	if err == nil {
+		uses := func(s *task.Spec) bool { return slices.Contains(s.SecretNames(), name) }
+		route.NoteSchedules(w, h.State.Snapshot(), owner, "the secret "+name, uses)
 	}
 	return route.NoContent(w, err)
 }

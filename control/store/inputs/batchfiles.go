@@ -102,3 +102,11 @@ func (q *queuedReader) leave() {
 		<-q.turns
 	}
 }
+
+// ReadInput calls use with one tar of the files that an item of a schedule gets. tars are as from Batches.OpenFiles, and
+// may have further ones. Errors of the store are those of the reader.
+func (k *Keeper) ReadInput(ctx context.Context, input *state.Batch, index int, tars [][]byte, use func(io.Reader) error) error {
+	files := batchFiles{keeper: k, batch: input, shared: input.Template, tars: tars, turns: make(chan struct{}, 1)}
+	files.original = func(*state.Batch, int) (int, error) { return index, nil }
+	return files.of(input.ItemID(index))(ctx, use)
+}

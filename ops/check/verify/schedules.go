@@ -63,6 +63,25 @@ func (s *scheduleChecks) adopt(ctx context.Context) error {
 	return err
 }
 
+func (s *scheduleChecks) input(ctx context.Context) error {
+	if !s.stored {
+		return fmt.Errorf("%w: no schedule was stored", ErrSkipped)
+	}
+	var got api.ScheduleInput
+	err := s.wantIfOffered(ctx, http.StatusOK, &got, http.MethodGet, "/v2/schedules/"+s.name+"/input", "")
+	if err == nil && len(got.Items) != 1 {
+		return fmt.Errorf("got %d items, want 1", len(got.Items))
+	}
+	return err
+}
+
+func (s *scheduleChecks) files(ctx context.Context) error {
+	if !s.stored {
+		return fmt.Errorf("%w: no schedule was stored", ErrSkipped)
+	}
+	return s.wantIfOffered(ctx, http.StatusBadRequest, nil, http.MethodGet, "/v2/schedules/"+s.name+"/files?item=1", "")
+}
+
 func (s *scheduleChecks) start(ctx context.Context) error {
 	var got api.Batch
 	if err := s.call(ctx, http.StatusAccepted, &got, http.MethodPost, "/start"); err != nil {
@@ -79,6 +98,8 @@ func (s *scheduleChecks) all(cluster *clusterChecks) []Check {
 	return []Check{
 		{"setSchedule", "store a schedule", s.store},
 		{"getSchedule", "return its next times", s.shows(http.MethodGet, "", false)},
+		{"getScheduleInput", "return its items", s.input},
+		{"getScheduleFiles", "refuse the files of an item that it lacks", s.files},
 		{"pauseSchedule", "pause that schedule", s.shows(http.MethodPost, "/pause", true)},
 		{"resumeSchedule", "resume that schedule", s.shows(http.MethodPost, "/resume", false)},
 		{"adoptSchedule", "take that schedule over", s.adopt},

@@ -6333,9 +6333,12 @@ type Batch struct {
 	Timing        *ScheduleTiming `protobuf:"bytes,43,opt,name=timing,proto3" json:"timing,omitempty"`
 	InputOf       string          `protobuf:"bytes,44,opt,name=input_of,json=inputOf,proto3" json:"input_of,omitempty"`
 	SharedFilesOf string          `protobuf:"bytes,45,opt,name=shared_files_of,json=sharedFilesOf,proto3" json:"shared_files_of,omitempty"`
-	Paused        bool            `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"`                          // since log version 10
-	CatchUpAt     int64           `protobuf:"varint,50,opt,name=catch_up_at,json=catchUpAt,proto3" json:"catch_up_at,omitempty"` // since log version 10
-	MissedAt      int64           `protobuf:"varint,51,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"`      // since log version 10
+	// The following two fields exist since log version 10.
+	PatternArgs   []string `protobuf:"bytes,60,rep,name=pattern_args,json=patternArgs,proto3" json:"pattern_args,omitempty"`
+	PatternEnv    []string `protobuf:"bytes,61,rep,name=pattern_env,json=patternEnv,proto3" json:"pattern_env,omitempty"`
+	Paused        bool     `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"`                          // since log version 10
+	CatchUpAt     int64    `protobuf:"varint,50,opt,name=catch_up_at,json=catchUpAt,proto3" json:"catch_up_at,omitempty"` // since log version 10
+	MissedAt      int64    `protobuf:"varint,51,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"`      // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6550,6 +6553,20 @@ func (x *Batch) GetSharedFilesOf() string {
 		return x.SharedFilesOf
 	}
 	return ""
+}
+
+func (x *Batch) GetPatternArgs() []string {
+	if x != nil {
+		return x.PatternArgs
+	}
+	return nil
+}
+
+func (x *Batch) GetPatternEnv() []string {
+	if x != nil {
+		return x.PatternEnv
+	}
+	return nil
 }
 
 func (x *Batch) GetPaused() bool {
@@ -19762,7 +19779,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x8a\a\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xce\a\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -19796,7 +19813,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\acolumns\x18* \x03(\tR\acolumns\x12.\n" +
 	"\x06timing\x18+ \x01(\v2\x16.ecs.v1.ScheduleTimingR\x06timing\x12\x19\n" +
 	"\binput_of\x18, \x01(\tR\ainputOf\x12&\n" +
-	"\x0fshared_files_of\x18- \x01(\tR\rsharedFilesOf\x12\x16\n" +
+	"\x0fshared_files_of\x18- \x01(\tR\rsharedFilesOf\x12!\n" +
+	"\fpattern_args\x18< \x03(\tR\vpatternArgs\x12\x1f\n" +
+	"\vpattern_env\x18= \x03(\tR\n" +
+	"patternEnv\x12\x16\n" +
 	"\x06paused\x18F \x01(\bR\x06paused\x12\x1e\n" +
 	"\vcatch_up_at\x182 \x01(\x03R\tcatchUpAt\x12\x1b\n" +
 	"\tmissed_at\x183 \x01(\x03R\bmissedAt\"^\n" +

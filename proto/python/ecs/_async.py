@@ -128,6 +128,11 @@ class AsyncSchedule:
     start = creator(Schedule.start, AsyncBatch, abandon)
     adopt = awaitable(Schedule.adopt)
     delete = awaitable(Schedule.delete)
+    save_files = awaitable(Schedule.save_files)
+
+    def items(self) -> AsyncGenerator[dict[str, Any], None]:
+        """See `Schedule.items`."""
+        return iterate(self._blocking.items, lambda item: item)
 
 
 class AsyncCommand:

@@ -105,6 +105,7 @@ class Batch:
         if self.id == self._name:
             self._outdated_because = record.get("outdated_because", "")
             self._path, self.id = path("batches", record["id"]), record["id"]
+            pass_on_warning(record)
         return record
 
     def _run(self, current: bool = False, deadline: float = NEVER) -> list[str]:
@@ -334,7 +335,7 @@ class Batch:
 
 
 def pass_on_warning(record: dict[str, Any]) -> None:
-    """Pass on what the cluster has said about a new batch, for example that it can't keep all results."""
+    """Pass on what the cluster has said about a batch, for example that it can't keep all results."""
     if record.get("warning"):
         warnings.warn(f"batch {record['id']}: {record['warning']}")
 

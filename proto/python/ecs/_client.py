@@ -319,9 +319,10 @@ class Client:
     ) -> Schedule:
         """Store a batch as `submit_batch` describes it, or a task if there are no `inputs`, and run it regularly.
 
-        The option `name` is required, and an earlier schedule of that name is replaced. `cron` is a text such as
-        "0 3 * * *", in UTC or in a `time_zone` such as "Europe/Berlin". A run is skipped while the one before it is
-        unfinished, unless you pass `overlap=True`. The inputs and files are read only once, by this call.
+        The option `name` is required, and an earlier schedule of that name is replaced, which the logger "ecs" reports.
+        `cron` is a text such as "0 3 * * *", in UTC or in a `time_zone` such as "Europe/Berlin". A run is skipped while
+        the one before it is unfinished, unless you pass `overlap=True`. The inputs and files are read only once, by
+        this call.
         """
         if not options.get("name"):
             raise ValueError('a schedule needs a name, such as name="prices"')

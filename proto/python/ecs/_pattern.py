@@ -25,6 +25,9 @@ class Pattern:
         """Whether the word is one place and nothing else."""
         return self.texts == ["", ""]
 
+    def __str__(self) -> str:
+        return self.fill({name: "{" + name + "}" for name in self.names})
+
     def fill(self, values: Mapping[str, str]) -> str:
         """Return the word for an item. What is filled in is not searched again."""
         return self.texts[0] + "".join([values[name] + text for name, text in zip(self.names, self.texts[1:])])

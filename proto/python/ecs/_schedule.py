@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import dataclasses
+import logging
+import shutil
+import tempfile
 import warnings
-from collections.abc import Mapping
+from collections.abc import Generator, Mapping
 from datetime import date, datetime
 from typing import Any
 
 from ._batch import STORE_WITHIN, Batch
-from ._endpoint import Request
-from ._errors import Error
-from ._options import Webhook, encode
+from ._endpoint import Endpoint, Request
+from ._errors import Error, InvalidRequest
+from ._options import LocalPath, Webhook, encode
 from ._owning import abandon
+from ._result import printable
 from ._submission import Submission
-from ._transport import Transport, key_header, path
+from ._transport import Transport, key_header, path, store
 
 
 @dataclasses.dataclass(frozen=True)
@@ -22,7 +26,8 @@ class ScheduleStatus:
     """A schedule with its `next` five due times and its last 20 `runs`, of which the newest comes first.
 
     Each run has `due_at` and a `state`, and either its `batch` or the `reason` why it did not start. In the list of
-    `Client.schedules`, `next` and `runs` have at most one entry. `record` is the HTTP API's response.
+    `Client.schedules`, `next` and `runs` have at most one entry, and `command` lacks what the items add. `record` is
+    the HTTP API's response, which has all settings.
     """
 
     name: str
@@ -37,6 +42,11 @@ class ScheduleStatus:
     def attention(self) -> dict[str, str] | None:
         """The `reason` (failed, stopped or overdue) and the `cause` if the schedule needs attention, or else None."""
         return self.record.get("attention")
+
+    @property
+    def command(self) -> list[str]:
+        """The command, with `{column}` or `{}` where the items differ."""
+        return [*self.record["spec"].get("command", ()), *self.record.get("item_pattern", {}).get("args", ())]
 
 
 class Schedule:
@@ -55,6 +65,33 @@ class Schedule:
     def status(self) -> ScheduleStatus:
         """Return the schedule's next times and its last runs."""
         return schedule_status(self._transport.call(Request("GET", self._path, self._query)))
+
+    def items(self) -> Generator[dict[str, Any], None, None]:
+        """Iterate over the items of your own schedule, as the HTTP API describes them. They have no secrets."""
+        query = self._query
+        while True:
+            page = self._transport.call(Request("GET", self._path + "/input", query))
+            yield from page["items"]
+            if not page.get("next_cursor"):
+                return
+            query = {**query, "cursor": page["next_cursor"]}
+
+    def save_files(self, to: LocalPath, *, item: int = 0) -> None:
+        """Save the files that an `item` of your own schedule gets, with those that all items share, as the tar `to`."""
+        request = Request("GET", self._path + "/files", {**self._query, "item": str(item)})
+
+        def attempt(endpoint: Endpoint) -> None:
+            with endpoint.open(request) as response:
+                file.seek(0)
+                file.truncate()
+                while block := response.read(1 << 20):
+                    store(file, block)
+
+        with tempfile.TemporaryFile() as file:  # a download that fails replaces nothing
+            self._transport.repeat(attempt)
+            file.seek(0)
+            with open(to, "wb") as saved:
+                shutil.copyfileobj(file, saved)
 
     def pause(self) -> None:
         """Skip the due times from now on. A run that has started continues."""
@@ -89,8 +126,17 @@ class Schedule:
     def _store(self, submission: Submission, timing: Mapping[str, object], is_batch: bool) -> Schedule:
         headers = {"Content-Type": "application/x-ndjson" if is_batch else "application/json"}
         large_files = submission.announce_files()
-        with submission.body({name: value for name, value in timing.items() if value}) as body:
-            record = self._transport.call(Request("PUT", self._path, {}, headers, body, STORE_WITHIN))
+
+        def put() -> dict[str, Any]:
+            with submission.body({name: value for name, value in timing.items() if value}) as body:
+                return self._transport.call(Request("PUT", self._path, {}, headers, body, STORE_WITHIN))
+
+        try:
+            record = put()
+        except InvalidRequest as error:
+            if not submission.drop_refused_pattern(error):
+                raise
+            record = put()
         if record.get("upload"):
             upload = Batch(self._transport, record["upload"])
             try:
@@ -99,6 +145,9 @@ class Schedule:
             except BaseException:
                 abandon(upload)
                 raise
+        if record.get("replaced"):
+            # Unlike warnings.warn, this can't become an exception in a program that means to replace the schedule.
+            logging.getLogger("ecs").warning("schedule %s replaces %s", self.name, printable([record["replaced"]]))
         self._warn(record)
         return self
 

@@ -81,6 +81,8 @@ class Submission:
         template = Template(self._task, self._files, placeholder, first[0], inputs, self._folders.columns)
         refuse_columns(self._head, template.columns)
         self._task, self._files = template.task, template.files
+        if pattern := template.item_pattern():
+            self._head["item_pattern"] = pattern
         if (size := len(encode(self._task))) > MOST_REQUEST_BYTES:
             raise ValueError(
                 f"the command and the options have {size} bytes, but may have at most 256 KiB: "
@@ -180,6 +182,11 @@ class Submission:
                 shutil.copyfileobj(self._lines, body)
             yield body
 
+    def drop_refused_pattern(self, error: InvalidRequest) -> bool:
+        """Leave out the items' pattern if a cluster of an earlier release has refused it, and return whether it has."""
+        is_refused = any(fault.get("pointer") == "/item_pattern" for fault in error.errors)
+        return is_refused and self._head.pop("item_pattern", None) is not None
+
     def _post(self, transport: Transport, headers: dict[str, str], without: frozenset[str]) -> dict[str, Any]:
         try:
             with self.body({}, without) as body:
@@ -191,7 +198,8 @@ class Submission:
                     error.args = (f"{option}: the cluster is too old for this use of the option: upgrade it",)
                     raise
             # A cluster of an earlier release runs the same batch without the labels that it does not know.
-            if not (unknown := self._dispensable.intersection(faults) - without):
+            unknown = self._dispensable.intersection(faults) - without
+            if not self.drop_refused_pattern(error) and not unknown:
                 raise
         return self._post(transport, headers, without | unknown)
 

@@ -97,6 +97,11 @@ class Template:
         warn_about_scripts(words, appends=has_args and not self._words and not self._files and self.columns is None)
         warn_about_braces(words, is_table=self.columns is not None)
 
+    def item_pattern(self) -> dict[str, list[str]]:
+        """Describe what the items add to the task, so that the cluster can show the whole command."""
+        env = [f"{name}={value}" for name, value in self._env.items()]
+        return {name: words for name, words in {"args": list(map(str, self._words)), "env": env}.items() if words}
+
     def item(self, value: Input) -> PlannedItem:
         """Return the item for an input."""
         if isinstance(value, str) and self.columns is None:  # the checks below would double the time for a million

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import tarfile
 from datetime import timedelta
 from unittest import mock
 
@@ -61,6 +62,17 @@ class Schedules(Case):
         self.assertIsNone(schedule.status().attention)
         self.assertEqual(schedule.start().id, schedule.status().runs[0]["batch"])
         self.assertEqual([result.text for result in self.client.batch("leap").results()], ["ab"])
+        schedule.save_files(self.dir / "files.tar")
+        with tarfile.open(self.dir / "files.tar") as files:
+            self.assertEqual([os.path.basename(name) for name in files.getnames()], ["all", "own"])
+
+        with self.assertLogs("ecs") as logs, self.assertWarnsRegex(UserWarning, "sun#1"):
+            self.client.set_schedule("0 3 29 2 */7", IMAGE, ["echo", "{a}", "-"], [{"a": "1"}], name="leap")
+        self.assertIn("cat /all /own", logs.output[0])
+        self.assertEqual(schedule.status().command, ["echo", "{a}", "-"])
+        self.assertEqual([item["args"] for item in schedule.items()], [["1", "-"]])
+        self.assertWarnsRegex(UserWarning, "not started", self.client.submit_batch, IMAGE, [], [], name="leap")
+        self.assertWarnsRegex(UserWarning, "not started", list, self.client.batch("leap").results())
         schedule.delete()
         self.assertRaises(ecs.NotFound, schedule.status)
 
@@ -72,6 +84,7 @@ class Schedules(Case):
                 started, found = await schedule.start(), client.batch("one")
                 self.assertEqual([result.text async for result in found.results()], ["400000\n"])
                 self.assertEqual(found.id, started.id)
+                self.assertEqual([item async for item in schedule.items()], [{}])
                 await client.schedule("one").delete()
 
         asyncio.run(main())

@@ -141,6 +141,15 @@ func (p Pattern) IsValue() bool { return slices.Equal(p.texts, []string{"", ""})
 // Prefix returns the text before the first place, which is all of it unless the pattern varies.
 func (p Pattern) Prefix() string { return p.texts[0] }
 
+// String returns the word with {} or {column} in its places.
+func (p Pattern) String() string {
+	word := p.texts[0]
+	for i, name := range p.names {
+		word += "{" + name + "}" + p.texts[i+1]
+	}
+	return word
+}
+
 // Fill returns the word for an item.
 func (p Pattern) Fill(v Values) string {
 	return p.FillWith(v, func(value string) string { return value })

@@ -547,6 +547,25 @@ getSchedule:
       fmt.Println(schedule.Paused, schedule.Next)
     answer: *schedule
 
+getScheduleInput:
+  - path: /v2/schedules/$SCHEDULE/input
+    go: |
+      page, err := client.ScheduleInput(ctx, os.Getenv("SCHEDULE"), "")
+      CHECK
+      fmt.Println(len(page.Items), page.Next)
+    answer: {items: [{}]}
+
+getScheduleFiles:
+  - path: /v2/schedules/$SCHEDULE/files
+    save: files.tar
+    go: |
+      files, err := client.ScheduleFiles(ctx, os.Getenv("SCHEDULE"), 0)
+      CHECK
+      defer files.Close()
+      first, err := tar.NewReader(files).Next()
+      CHECK
+      fmt.Println(first.Name, first.Size)
+
 pauseSchedule:
   - path: /v2/schedules/$SCHEDULE/pause
     go: |

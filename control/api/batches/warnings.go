@@ -1,0 +1,72 @@
+package batches
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/crontab"
+	"ecs/internal/text/shellwords"
+)
+
+// joinWarnings makes one text of the warnings that are not empty.
+func joinWarnings(warnings ...string) string {
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
+}
+
+// scheduleOf returns the schedule that has the name of a batch, or nil.
+func (h *Resource) scheduleOf(b *state.Batch) *state.Schedule {
+	return h.State.Snapshot().Schedules().Find(b.Template.Owner, b.Name)
+}
+
+// nameWarning says that a batch counts as the result of a schedule that has not started it, or returns "".
+func (h *Resource) nameWarning(b *state.Batch) string {
+	if b.InputOf != "" || b.RetryOf != "" || b.Superseded || h.scheduleOf(b) == nil {
+		return ""
+	}
+	return fmt.Sprintf("the schedule %s has not started this batch, but the name stands for it until the schedule's "+
+		"next run; `ecsctl schedules show %[1]s` lists the scheduled runs, and a trial should have another name", b.Name)
+}
+
+// retryWarning says that the changes in the body of a retry do not reach the schedule, or returns "".
+func (h *Resource) retryWarning(old *state.Batch, body []byte) string {
+	var changes map[string]json.RawMessage
+	_ = json.Unmarshal(body, &changes) // the body has been parsed before, and may be empty
+	delete(changes, "failed_only")
+	if len(changes) == 0 || h.scheduleOf(old) == nil {
+		return ""
+	}
+	return fmt.Sprintf("only this retry has the changes, and the schedule %s is unchanged; "+
+		"store the schedule again if its next run should have them", old.Name)
+}
+
+// inputWarning names the likely mistakes in a schedule that has just been stored, or returns "".
+func (h *Schedules) inputWarning(input *state.Batch) string {
+	warnings := append(crontab.Warnings(input.Timing.Cron), h.Batches.Batches.Warning(input))
+	if input.Items == 0 {
+		warnings = append(warnings, "the input has no items, so every run will be empty")
+	}
+	spec, own := &input.Template.Spec, input.Pattern
+	words := slices.Concat(spec.Entrypoint, spec.Command, spec.Env, own.Args, own.Env)
+	if strings.Contains(strings.Join(words, " "), `\%`) {
+		warnings = append(warnings, `the backslash in \% stays, unlike in a crontab; write % alone, as in date +%F`)
+	}
+	return joinWarnings(warnings...)
+}
+
+// summary describes the schedule that an owner has now in one line, or returns "" if there is none.
+func (h *Schedules) summary(owner, name string) string {
+	s, err := h.describe(owner, name)
+	if err != nil {
+		return ""
+	}
+	key := access.KeyLabel(cmp.Or(s.SubmittedBy, s.Owner), s.KeyName)
+	command := shellwords.Join(slices.Concat([]string{s.Spec.Image}, s.Spec.Entrypoint, s.Spec.Command, s.ItemPattern.Args))
+	return fmt.Sprintf("the schedule of the key %s, stored at %s, which ran at %q in %s: %.500s",
+		key, s.UpdatedAt.UTC().Format(time.RFC3339), s.Cron, s.TimeZone, command)
+}
