@@ -32,7 +32,9 @@ func TestCrawlerPage(t *testing.T) {
 	in := internet.New(t)
 	address := in.Addr.String()
 	in.Mux.Handle(address+"/", site)
-	r := runbook.NewRunner(t, runbook.Cluster, ownCluster(t, "--set", "agent.egress_allow="+address).shell(dir), page)
+	c := ownCluster(t, "--set", "agent.egress_allow="+in.Subnet.String())
+	t.Run("steps", func(t *testing.T) { runNightlySteps(t, c, in) })
+	r := runbook.NewRunner(t, runbook.Cluster, c.shell(dir), page)
 	r.Names["busybox"], r.Names["shop.example.com"] = harness.Busybox, address
 
 	for _, section := range []string{"A crawler", "Crawl a list", "Retry the failures"} {
