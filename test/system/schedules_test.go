@@ -38,7 +38,7 @@ func TestScheduledRuns(t *testing.T) {
 	check(`store; night; ecsctl batch retry prices`, header+`A7,a.txt,exited,0,"v2 second t2 s p1 "`+"\n")
 	check(`echo sku,file,password >rows.csv; store; night`, header)
 	check(`ecsctl batch show --last || echo none; ecsctl logs --last`, "none\nby hand\n")
-	check(`ecsctl run --name day --schedule '0 3 29 2 *' --time-zone Asia/Tokyo busybox printenv ECS_SCHEDULED_AT
+	check(`ecsctl run --name day --schedule '0 3 29 2 *' --time-zone Asia/Tokyo busybox sh -c 'echo $ECS_SCHEDULED_AT'
 		for day in 2024-02-29 2020-02-29; do ecsctl batch results "$(ecsctl schedules start day --at $day)"; done
 		ecsctl logs day; ecsctl schedules rm day`,
 		"2024-02-29T03:00:00+09:00\n2020-02-29T03:00:00+09:00\n2024-02-29T03:00:00+09:00\nday\n")
