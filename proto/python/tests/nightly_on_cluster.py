@@ -72,7 +72,7 @@ class Schedules(Case):
         self.assertEqual(schedule.status().command, ["echo", "{a}", "-"])
         self.assertEqual([item["args"] for item in schedule.items()], [["1", "-"]])
         self.assertWarnsRegex(UserWarning, "not started", self.client.submit_batch, IMAGE, [], [], name="leap")
-        self.assertWarnsRegex(UserWarning, "not started", list, self.client.batch("leap").results())
+        self.assertWarnsRegex(UserWarning, "not started", self.client.batch("leap").results)
         schedule.delete()
         self.assertRaises(ecs.NotFound, schedule.status)
 
