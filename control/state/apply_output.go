@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -32,7 +34,7 @@ func (cmd MoveOutputs) apply(c *change) Outcome {
 		}
 		result := *held.Result
 		result.OutputNode, result.OutputAddr = to.ID, to.OutputAddr
-		c.put(t, t.WithOutput(&result))
+		c.put(t, withOutput(t, &result))
 		out.Ended = append(out.Ended, t.ID)
 	}
 	return out
@@ -41,6 +43,24 @@ func (cmd MoveOutputs) apply(c *change) Outcome {
 // heldAt reports whether the result's output is where the move expects it.
 func heldAt(r *task.Result, m MovedOutput) bool {
 	return r.Holder() == m.From && r.OutputAddr != "" && r.OutputAddr == m.FromAddr
+}
+
+// withOutput returns a copy of a task that has a changed Result of task.Task.OutputOf.
+func withOutput(t *task.Task, r *task.Result) *task.Task {
+	next := *t
+	if a := t.Attempt(r.Attempt); a == nil || a.Output == nil {
+		next.Result = r
+		return &next
+	}
+	next.Attempts = slices.Clone(t.Attempts)
+	next.Attempt(r.Attempt).Output = r.AsEarlier()
+	return &next
+}
+
+// isSpooled reports whether an agent holds output of a task's result or of an earlier attempt.
+func isSpooled(t *task.Task) bool {
+	return t.Result != nil && t.Result.OutputAddr != "" ||
+		slices.ContainsFunc(t.Attempts, func(a task.Attempt) bool { return a.Output != nil && a.Output.OutputAddr != "" })
 }
 
 func fromMoveOutputs(c MoveOutputs) *ecsv1.MoveOutputs {

@@ -40,7 +40,7 @@ func (cmd NoteStoredOutput) apply(c *change) Outcome {
 	if result.NotStored != "" || !result.Stdout.Truncated && !result.Stderr.Truncated {
 		result.OutputAddr, result.OutputNode = "", ""
 	}
-	c.put(t, t.WithOutput(&result))
+	c.put(t, withOutput(t, &result))
 	return Outcome{Ended: []task.ID{t.ID}}
 }
 

@@ -237,10 +237,10 @@ func (c *change) put(old, t *task.Task) {
 
 // indexSpooled updates the index for Snapshot.Spooled. Either task may be nil.
 func (c *change) indexSpooled(old, t *task.Task) {
-	if old != nil && old.Spooled() {
+	if old != nil && isSpooled(old) {
 		c.spooled.Remove(timeEntry{at: wire.FromTime(old.FinishedAt), seq: old.Seq})
 	}
-	if t != nil && t.Spooled() {
+	if t != nil && isSpooled(t) {
 		c.spooled.Insert(timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq})
 	}
 }

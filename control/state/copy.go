@@ -47,7 +47,7 @@ func (s *Store) Copied(cluster string, now time.Time, unset ...string) *Snapshot
 	for held := range before.Spooled() {
 		t, result := c.task(held.ID), *held.Result
 		result.OutputAddr, result.OutputNode = "", ""
-		c.put(t, t.WithOutput(&result))
+		c.put(t, withOutput(t, &result))
 	}
 	after, notify := c.commit()
 	s.latest.Store(after)

@@ -51,8 +51,7 @@ func (s Stream) withHash() Stream {
 
 // OutputOf returns a finished task whose Result has the output of the attempt with a number, or nil if the task has no
 // record of that output. For an earlier attempt it is a copy that ends with that attempt. So the code that reads, moves
-// and stores output needs no case for earlier attempts. Such a copy must not be put into the state; see WithOutput.
-// t may be nil.
+// and stores output needs no case for earlier attempts. Such a copy must not be put into the state. t may be nil.
 func (t *Task) OutputOf(number int) *Task {
 	if t == nil {
 		return nil
@@ -93,24 +92,6 @@ func (t *Task) AllOutput() iter.Seq[*Task] {
 func (t *Task) IsEarlier() bool {
 	a := t.Attempt(t.Result.Attempt)
 	return a != nil && a.Output != nil
-}
-
-// WithOutput returns a copy of the task that has a changed Result of OutputOf.
-func (t *Task) WithOutput(r *Result) *Task {
-	next := *t
-	if a := t.Attempt(r.Attempt); a == nil || a.Output == nil {
-		next.Result = r
-		return &next
-	}
-	next.Attempts = slices.Clone(t.Attempts)
-	next.Attempt(r.Attempt).Output = r.AsEarlier()
-	return &next
-}
-
-// Spooled reports whether an agent holds output of the task's result or of an earlier attempt.
-func (t *Task) Spooled() bool {
-	return t.Result != nil && t.Result.OutputAddr != "" ||
-		slices.ContainsFunc(t.Attempts, func(a Attempt) bool { return a.Output != nil && a.Output.OutputAddr != "" })
 }
 
 // MayRetry reports whether another attempt may follow one with that result, as far as the agent can know. In an assignment,

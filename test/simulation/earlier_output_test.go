@@ -98,11 +98,12 @@ func TestTheStoreHasTheOutputOfAFailedAttempt(t *testing.T) {
 					c.store.Fail(storetest.Down)
 				}
 				id, ranOn := failingOnce(c.Cluster, stdout)
-				if spooled := c.Leader().Snapshot().Task(task.ID(id)).Spooled(); spooled != outage {
-					t.Errorf("got output on the agent: %v, want %v", spooled, outage)
+				onAgent := func() bool { return c.Leader().Snapshot().Task(task.ID(id)).OutputOf(1).Result.AwaitsCopy() }
+				if onAgent() != outage {
+					t.Errorf("got output on the agent: %v, want %v", onAgent(), outage)
 				}
 				c.store.Fail(nil)
-				c.Until(time.Minute, "the copy", func() bool { return !c.Leader().Snapshot().Task(task.ID(id)).Spooled() })
+				c.Until(time.Minute, "the copy", func() bool { return !onAgent() })
 				c.Kill(ranOn)
 				wantFirstAttempt(c.Cluster, "after the agent's death", id, stdout)
 				c.Until(10*time.Minute, "the end of the retention", func() bool { return len(c.objectsOf(id)) == 0 })
