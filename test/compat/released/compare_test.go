@@ -3,6 +3,7 @@ package released
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"testing"
@@ -18,6 +19,9 @@ func lost(at string, want, got any) (faults []string) {
 			has, there := object[name]
 			if !there {
 				faults = append(faults, fmt.Sprintf("%s/%s: gone, was %v", at, name, value))
+				continue
+			}
+			if name == "transfer_ms" && transferIsDivided(want, object) {
 				continue
 			}
 			faults = append(faults, lost(at+"/"+name, value, has)...)
@@ -38,6 +42,18 @@ func lost(at string, want, got any) (faults []string) {
 		return []string{fmt.Sprintf("%s: got %v, want %v", at, got, want)}
 	}
 	return nil
+}
+
+// transferIsDivided reports whether the new steps among a task's times make up for its shorter transfer. Releases up to
+// 1.4.0 counted such steps, for example the backoff before a retry, as transfer.
+func transferIsDivided(want, got map[string]any) bool {
+	rest := want["transfer_ms"].(float64)
+	for name, ms := range got {
+		if _, old := want[name]; !old || name == "transfer_ms" {
+			rest -= ms.(float64)
+		}
+	}
+	return math.Abs(rest) < 0.01
 }
 
 // asJSON converts a value to its JSON form: maps, lists and plain values.
