@@ -46,6 +46,7 @@ func TestDueTimes(t *testing.T) {
 		{"30/30 * * * *", "", "2027-01-03T00:00Z 2027-01-03T00:30Z 2027-01-03T01:30Z"},
 		{"5-10/10,50/15 0 */31 DEC/3 *", "", "2027-01-01T00:00Z 2027-12-01T00:05Z 2027-12-01T00:50Z 2028-12-01T00:05Z"},
 		{"0 0 * * 1/7,sat/2", "", "2027-01-03T00:00Z 2027-01-04T00:00Z 2027-01-09T00:00Z 2027-01-11T00:00Z"},
+		{"0 0 * JUL/12 wed/7", "", "2027-01-03T00:00Z 2027-07-07T00:00Z"},
 		{"0 0 1-7 * */7", "", "2027-01-06T00:00Z 2027-01-07T00:00Z 2027-01-10T00:00Z"},
 		{"0 0 * * 1/2", "", "2027-01-08T00:00Z 2027-01-10T00:00Z 2027-01-11T00:00Z"},
 		{"0 0 L * *", "", "2027-01-31T00:00Z 2027-02-28T00:00Z"},
@@ -78,6 +79,8 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 	for bad, want := range map[string]string{
 		"H 3 * * *": "Jenkins", "H/15 * * * *": "Jenkins", "0 H(0-7) * * *": "Jenkins", "0~30 3 * * *": "random",
 		"*/90 * * * *": "starts again", "0 */48 * * *": "starts again", "0 0 * * */14": "starts again",
+		"0 0 * * mon#1/2": "no step", "0 0 L-3/2 * *": "no step", "0 0 l/2 * *": "no step", "0 0 15W/2 * *": "no step",
+		"0 0 * * fri#L/2": "no step",
 	} {
 		if _, err := Parse(bad, time.UTC); err == nil || !strings.Contains(strings.TrimPrefix(err.Error(), `"`+bad), want) {
 			t.Errorf("%q: got %v, want %q", bad, err, want)

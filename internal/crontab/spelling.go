@@ -24,6 +24,9 @@ var values = [5]struct{ lowest, count int }{{0, 60}, {0, 24}, {1, 31}, {1, 12}, 
 // random matches the parts with which Jenkins and OpenBSD choose a value themselves.
 var random = lazy.Regexp(`^H|~`)
 
+// dayInMonth matches the parts such as L-3, 15W and mon#1, which stand for one day of each month.
+var dayInMonth = lazy.Regexp(`(?i)^L|\dW|#`)
+
 // parsePart parses one part of a field's list, with stars in the other fields. It returns nil if the parser refuses it.
 func parsePart(field int, part string) *cron.SpecSchedule {
 	fields := slices.Repeat([]string{"*"}, len(values))
@@ -45,6 +48,9 @@ func respell(field int, text string) (string, error) {
 		step, _ := strconv.Atoi(after) // the parser explains a step that is no number
 		if step < 2 || parsePart(field, part) != nil || parsePart(field, span) == nil {
 			continue
+		}
+		if dayInMonth().MatchString(span) {
+			return "", fmt.Errorf("%s can have no step, so put the step into the field for the month", span)
 		}
 		if step > values[field].count {
 			return "", fmt.Errorf("%s cannot mean every %d, because its field starts again after %d values",
