@@ -26,12 +26,12 @@ func (x *Service) statusOf(sn *state.Snapshot, s *state.Schedule) api.ScheduleAt
 	if _, stopped := x.runsAs(sn, s); stopped != "" {
 		return api.ScheduleAttention{Reason: api.ScheduleStopped, Cause: stopped}
 	}
-	times, err := timesOf(s)
+	now := x.Now()
+	times, due, err := x.due.next(sn, s, now)
 	if err != nil {
 		return api.ScheduleAttention{Reason: api.ScheduleStopped, Cause: err.Error()}
 	}
-	now := x.Now()
-	if due := times.Next(s.Position(now)); now.Sub(due) > overdueAfter {
+	if now.Sub(due) > overdueAfter {
 		return api.ScheduleAttention{Reason: api.ScheduleOverdue, Cause: runOf(times, due) + " has not started yet"}
 	}
 	return statusOfRuns(times, s.Runs)

@@ -67,3 +67,35 @@ func TestTenThousandSchedulesMakeFourSeries(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestDueTimesAreComputedOnlyWhenTheyChange(t *testing.T) {
+	const count = 20
+	s := schedules.New(t)
+	store := func(name, cron string) {
+		s.Batch(state.Batch{Items: 1, Timing: &state.Timing{Name: name, Cron: cron, TimeZone: "UTC"}})
+	}
+	for i := range count {
+		store(fmt.Sprint("s", i), "0 0 * feb mon#5")
+	}
+	x := &Service{State: snapshots{store: s}, Keys: validKeys{}, Now: func() time.Time { return s.Now.AddDate(0, 0, 2) }}
+	overdue := func() (n int) {
+		for range x.Notices(s.Snapshot(), func(string) bool { return true }) {
+			n++
+		}
+		return n
+	}
+	if got := testing.AllocsPerRun(1, func() { overdue() }); got > count {
+		t.Errorf("a second look took %v allocations, so it has parsed the expressions again", got)
+	}
+	if store("s0", "@daily"); overdue() != 1 {
+		t.Error("the new times of a schedule do not count")
+	}
+	for i := range 10 * count {
+		store(fmt.Sprint("gone", i), "@yearly")
+		overdue()
+		s.Do(state.ChangeSchedule{Owner: schedules.Owner, Name: fmt.Sprint("gone", i), Remove: true})
+	}
+	if n := len(x.due.known); n > 3*count {
+		t.Errorf("got %d entries for %d schedules", n, count)
+	}
+}

@@ -39,6 +39,8 @@ type Service struct {
 	Now       func() time.Time
 	Log       *slog.Logger
 	Audit     *telemetry.Audit
+
+	due dueCache
 }
 
 // timesOf returns the due times of a schedule. It fails if this node lacks a time zone that another node has accepted.
