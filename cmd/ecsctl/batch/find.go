@@ -77,6 +77,9 @@ func origin(b *api.Batch, client *api.Client) string {
 	if isColleagues(b, client) {
 		text += " by the key " + b.SubmittedBy
 	}
+	if !b.CatchUpAt.IsZero() {
+		text += ", for " + cli.When(b.CatchUpAt, time.Now())
+	}
 	return cli.Cell(text)
 }
 

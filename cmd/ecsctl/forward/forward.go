@@ -54,7 +54,7 @@ can connect to the local address reaches the port without a key.`,
 		if *address == "" {
 			return cli.Usagef("--address is empty: write 0.0.0.0 to listen on all addresses")
 		}
-		id, err := tasks.Find(ctx, client, args[0])
+		id, err := tasks.Find(ctx, e.Console, client, args[0])
 		if err != nil {
 			return err
 		}

@@ -34,7 +34,7 @@ variables. A secret that the task has written to a file is saved with that file.
 			return err
 		}}
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.StoredImage, error) {
-		id, err := tasks.Find(ctx, client, args[0])
+		id, err := tasks.Find(ctx, e.Console, client, args[0])
 		if err == nil {
 			err = tasks.WarnOfLoss(ctx, e, client, id)
 		}

@@ -59,7 +59,7 @@ protocols than HTTP and WebSocket, use ecsctl forward.`,
 	c.Flags().Var(cli.Duration(&expires), "expires", "`DURATION` for which the link works (default 1h, at most 720h)")
 	c.Flags().BoolVar(&revoke, "revoke", false, "end all links to the task's ports instead of printing one")
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.PortLink, error) {
-		id, err := tasks.Find(ctx, client, args[0])
+		id, err := tasks.Find(ctx, e.Console, client, args[0])
 		if err != nil {
 			return nil, err
 		}

@@ -108,7 +108,7 @@ func (o *execOptions) run(ctx context.Context, e *cli.Env, args []string) error 
 		return err
 	}
 	defer client.Close()
-	id, err := tasks.Find(ctx, client, args[0])
+	id, err := tasks.Find(ctx, e.Console, client, args[0])
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ The exit status is 1 unless everything has arrived. What can be copied is copied
 	user := c.Flags().StringP("user", "u", "", "in a running task, copy with the permissions of `USER`[:group] (default: the task's user)")
 	c.Flags().BoolP("follow-link", "L", false, "accepted as in docker cp, but a source that is a link is always followed")
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
-		id, err := Find(ctx, client, how.task)
+		id, err := Find(ctx, e.Console, client, how.task)
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ The limit of run --timeout stays as it is, so the deadline can't be moved beyond
 		ValidArgsFunction: CompleteFirst(e),
 	}
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Task, error) {
-		id, err := Find(ctx, client, args[0])
+		id, err := Find(ctx, e.Console, client, args[0])
 		if err != nil {
 			return nil, err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -58,7 +57,7 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 			return []string{t.ID}, nil
 		}
 		for _, ref := range refs {
-			id, err := Find(ctx, client, ref)
+			id, err := Find(ctx, e.Console, client, ref)
 			if err != nil {
 				return nil, err
 			}
@@ -132,7 +131,7 @@ func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) Fi
 
 // Find returns the id of a task. It tries ref as an id, then as a name, then as the beginning
 // of an id. If nothing is found it returns ref, so that the next request reports the error.
-func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
+func Find(ctx context.Context, console *cli.Console, client *api.Client, ref string) (string, error) {
 	if ref == "" {
 		return "", cli.Usagef("a task's id is empty")
 	}
@@ -162,46 +161,7 @@ func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
 	case len(found.Tasks) > 1:
 		return "", cli.Usagef("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
 	}
-	if id, err := insteadOfCatchUp(ctx, client, ref, &found.Tasks[0]); id != "" || err != nil {
-		return id, err
-	}
-	return found.Tasks[0].ID, refuseOutdated(ctx, client, ref, &found.Tasks[0])
-}
-
-// insteadOfCatchUp returns the task that a name stands for if its newest task, t, ran for an earlier time, or else "".
-func insteadOfCatchUp(ctx context.Context, client *api.Client, name string, t *api.Task) (string, error) {
-	if t.Batch == "" || t.Spec.Labels[api.NameLabel] != name {
-		return "", nil
-	}
-	if b, err := client.Batch(ctx, t.Batch, 0); err != nil || b.CatchUpAt.IsZero() { // a task can outlive its batch
-		return "", nil
-	}
-	run, err := client.Batch(ctx, name, 0)
-	if err != nil {
-		return "", err
-	}
-	batches := slices.Concat([]string{run.ID}, run.Retries)
-	id := batches[len(batches)-1] + "-000000" // a scheduled task is a batch with one item
-	if run.OutdatedBecause != "" {
-		return "", fmt.Errorf("the newest run of %s is outdated: %s\n(to use it anyway, give its id: %s)", name, run.OutdatedBecause, id)
-	}
-	return id, nil
-}
-
-// refuseOutdated returns an error if t is the newest task of a name only because a later run of its schedule has no task.
-func refuseOutdated(ctx context.Context, client *api.Client, name string, t *api.Task) error {
-	if t.State != api.StateFinished || t.Spec.Labels[api.NameLabel] != name || api.CheckName(name) != nil {
-		return nil
-	}
-	s, err := client.Schedule(ctx, api.ScheduleRef{Name: name}) // most names have none, and neither have earlier releases
-	if err != nil || s.Spec.Labels[api.NameLabel] != name || len(s.Runs) == 0 {
-		return nil
-	}
-	if r := s.Runs[0]; (r.Batch == "" || r.Batch != t.Batch) && r.Last().After(t.FinishedAt) {
-		return fmt.Errorf("the newest run of schedule %s has no task (%s: %s): use `ecsctl batch results %[1]s`, or give the id of the older task, %[4]s",
-			name, r.State, r.Details(), t.ID)
-	}
-	return nil
+	return taskOfName(ctx, console, client, ref, &found.Tasks[0])
 }
 
 // Completion in a shell offers up to maxOffered tasks, as many as are found within offerWithin.

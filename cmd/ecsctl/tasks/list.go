@@ -192,7 +192,7 @@ func tasksList(e *cli.Env) *cobra.Command {
 
 // parseTime parses the value of a flag as a time, or as a duration before now. An empty value gives the zero time.
 func parseTime(flag, text string) (time.Time, error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, err := api.ParseDuration(text); err == nil && ago >= 0 {
 		return time.Now().Add(-ago), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)

@@ -26,13 +26,13 @@ func TestTasksAreFoundByTheBeginningOfTheirID(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if got, err := Find(t.Context(), client, "01J8ZK4"); err != nil || got != ids[2] {
+	if got, err := Find(t.Context(), nil, client, "01J8ZK4"); err != nil || got != ids[2] {
 		t.Errorf("got %s, %v, want %s", got, err, ids[2])
 	}
-	if _, err := Find(t.Context(), client, "01j8zk5"); err == nil || !strings.Contains(err.Error(), "several") {
+	if _, err := Find(t.Context(), nil, client, "01j8zk5"); err == nil || !strings.Contains(err.Error(), "several") {
 		t.Errorf("with two tasks: got %v", err)
 	}
-	if got, err := Find(t.Context(), client, "zzz"); err != nil || got != "zzz" {
+	if got, err := Find(t.Context(), nil, client, "zzz"); err != nil || got != "zzz" {
 		t.Errorf("without one: got %s, %v", got, err)
 	}
 }
@@ -43,6 +43,9 @@ func TestTimesAreMomentsOrDurationsBeforeNow(t *testing.T) {
 	}
 	if got, err := parseTime("--since", "8h"); err != nil || time.Since(got).Round(time.Hour) != 8*time.Hour {
 		t.Errorf("a duration: got %v, %v", got, err)
+	}
+	if got, err := parseTime("--since", "2d"); err != nil || time.Since(got).Round(time.Hour) != 48*time.Hour {
+		t.Errorf("days: got %v, %v", got, err)
 	}
 	for _, text := range []string{"yesterday", "-8h"} {
 		if _, err := parseTime("--since", text); err == nil {

@@ -47,7 +47,7 @@ run --allow-host or run --network hosts.`,
 		return nil
 	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		id, err := Find(ctx, client, args[0])
+		id, err := Find(ctx, e.Console, client, args[0])
 		if err != nil {
 			return err
 		}

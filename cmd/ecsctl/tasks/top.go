@@ -40,7 +40,7 @@ A sandbox keeps its files and keeps running after --kill all. Any other task end
 		return err
 	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		id, err := Find(ctx, client, args[0])
+		id, err := Find(ctx, e.Console, client, args[0])
 		if err != nil {
 			return err
 		}

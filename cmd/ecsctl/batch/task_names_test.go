@@ -1,0 +1,63 @@
+package batch
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/control/state"
+	"ecs/test/fake/apitest"
+)
+
+// asAda sends a request that must succeed.
+func (w *team) asAda(method, path, body string) apitest.Answer {
+	w.T.Helper()
+	a := w.Do(method, path, body, "Authorization", "Basic YWRhOnM=")
+	if a.Status >= http.StatusBadRequest {
+		w.T.Fatalf("%s %s: got %s", method, path, a.Body)
+	}
+	return a
+}
+
+// runReport stores the scheduled task "report" with an argument, runs it, and returns the run's batch.
+func (w *team) runReport(status int, word, flags string) string {
+	w.T.Helper()
+	w.asAda(http.MethodPut, "/v2/schedules/report", `{"cron":"@yearly","task":{"image":"i","command":["`+word+`"]}}`)
+	id, _ := w.ecsctl(0, "", "schedules start report "+flags)
+	w.ecsctl(status, "", "batch results "+id)
+	return strings.TrimSpace(id)
+}
+
+func TestARunForAnEarlierTimeIsNotTheLogOfAName(t *testing.T) {
+	w := newTeam(t)
+	failed := w.runReport(1, "monday!", "")
+	w.runReport(0, "tuesday", "")
+	w.runReport(0, "sunday", "--at 2020-01-01")
+	w.prints("tuesday\n", "", "tasks logs report")
+	w.mended.Store(1)
+	w.prints("monday!\n", "", "batch retry "+failed)
+	w.prints("tuesday\n", "", "tasks logs report")
+}
+
+func TestTheResultOfACatchUpNamesItsTime(t *testing.T) {
+	w := newTeam(t)
+	w.runReport(0, "old", "--at 2020-01-01T12:00")
+	mentions(t, w.prints("old\n", "", "batch results report"), "for 2020-01-01")
+}
+
+func TestTheLogOfATrialWithTheNameOfAScheduleGetsAWarning(t *testing.T) {
+	w := newTeam(t)
+	w.runReport(0, "night", "")
+	lacks(t, w.prints("night\n", "", "tasks logs report"), "warning")
+	w.asAda(http.MethodPost, "/v2/tasks?wait=10s", `{"image":"i","command":["trial"],"labels":{"name":"report"}}`)
+	mentions(t, w.prints("trial\n", "", "tasks logs report"), "warning: the schedule report has not started this task")
+}
+
+func TestTheLogOfANameStaysOutdatedWithoutItsSchedule(t *testing.T) {
+	w := newTeam(t)
+	id := w.runReport(0, "old", "")
+	w.Apply(state.ChangeSchedule{Owner: "team:data", Name: "report", Remove: true, MissedAt: time.Now().Add(time.Hour)})
+	_, stderr := w.ecsctl(1, "", "tasks logs report")
+	mentions(t, stderr, "outdated", id+"-000000")
+}
