@@ -157,7 +157,7 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 	}
 	if r.Reason != "" {
 		message := "the run did not start, because " + r.Reason
-		if r.Reason != ReasonCopy && unfinished != nil {
+		if r.Reason != ReasonCopy && unfinished != nil && !unfinished.AwaitsResume() {
 			message = fmt.Sprintf("the batch %s of %s is still running: wait for it, cancel it with "+
 				"`ecsctl batch cancel %[1]s`, or store the schedule with --overlap", unfinished.ID(), s.Name)
 		}
