@@ -25,7 +25,8 @@ type NodeTimes struct {
 // Each step is measured with the clock of one machine. committed is measured on this
 // node, queued and placed on the leader, and all start when the task is proposed. So the
 // time in committed is subtracted from queued and placed; both are 0 for a task that was
-// placed as soon as it was accepted. Time that belongs to no step is transfer.
+// placed as soon as it was accepted. Time that belongs to no step is transfer, unless the
+// task ended while it waited, or no agent has reported the steps of its last attempt.
 func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 	b := t.Timings
 	parts := []time.Duration{b.Accepted, b.Queued, b.Placed, b.Assigned, b.Image, b.Create, b.Start, b.Run, b.Output, b.Reported}
@@ -48,6 +49,16 @@ func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 	for _, part := range parts {
 		transfer -= part
 	}
+	var unreported time.Duration
+	switch {
+	case endedWaiting(t):
+		queued = max(0, queued+transfer)
+		transfer = 0
+	case b.Image+b.Create+b.Start+b.Run+b.Output+b.Reported == 0:
+		unreported = max(0, transfer)
+		times.Unreported = Millis(unreported)
+		transfer = 0
+	}
 	times.Accepted, times.Queued = Millis(b.Accepted), Millis(queued)
 	times.Transfer, times.Total = Millis(max(0, transfer)), Millis(total)
 	if len(t.Attempts) > 0 {
@@ -55,7 +66,16 @@ func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 		times.Image, times.Create, times.Start = Millis(b.Image), Millis(b.Create), Millis(b.Start)
 		times.Run, times.Output, times.Reported = Millis(b.Run), Millis(b.Output), Millis(b.Reported)
 	}
-	return times, max(0, total-b.Run)
+	return times, max(0, total-b.Run-unreported)
+}
+
+// endedWaiting reports whether a finished task had no node when it ended.
+func endedWaiting(t *task.Task) bool {
+	if len(t.Attempts) == 0 {
+		return true
+	}
+	last := &t.Attempts[len(t.Attempts)-1]
+	return !last.RetryAt.IsZero() || last.EndedAt.Before(t.FinishedAt)
 }
 
 // beforeLastAttempt divides the time until a finished task was queued for the last time into the pauses before its
@@ -63,10 +83,14 @@ func StepTimes(t *task.Task, own *NodeTimes) (api.Times, time.Duration) {
 func beforeLastAttempt(t *task.Task) (earlier, backoff time.Duration) {
 	queuedAt := t.SubmittedAt
 	for _, a := range t.Attempts {
-		if a.Number == t.LastAttempt() && a.RetryAt.IsZero() {
+		last := a.Number == t.LastAttempt()
+		if last && !endedWaiting(t) {
 			break
 		}
 		queuedAt = a.EndedAt
+		if last && a.Outcome == task.Paused {
+			queuedAt = t.FinishedAt // it has waited for a resume
+		}
 		if a.RetryAt.After(a.EndedAt) {
 			queuedAt = slices.MinFunc([]time.Time{a.RetryAt, t.FinishedAt}, time.Time.Compare) // it may have been cancelled
 		}
@@ -92,8 +116,8 @@ func ServerTiming(t api.Times) string {
 		{"accepted", t.Accepted}, {"committed", t.Committed}, {"earlier", t.Earlier}, {"backoff", t.Backoff},
 		{"queued", t.Queued}, {"placed", t.Placed},
 		{"assigned", t.Assigned}, {"image", t.Image}, {"create", t.Create}, {"start", t.Start}, {"run", t.Run},
-		{"output", t.Output}, {"reported", t.Reported}, {"recorded", t.Recorded}, {"transfer", t.Transfer},
-		{"answered", t.Answered}, {"total", t.Total},
+		{"output", t.Output}, {"reported", t.Reported}, {"unreported", t.Unreported}, {"recorded", t.Recorded},
+		{"transfer", t.Transfer}, {"answered", t.Answered}, {"total", t.Total},
 	} {
 		if step.ms == nil {
 			continue

@@ -4090,7 +4090,7 @@ components:
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the task'}
         finished_at: {type: string, format: date-time, description: 'When the task got its outcome. The field is absent until then.'}
         times: {$ref: '#/components/schemas/Times'}
-        overhead_ms: {type: number, minimum: 0, description: 'The task''s total time minus the program''s own run time, in milliseconds'}
+        overhead_ms: {type: number, minimum: 0, description: 'The task''s total time minus the program''s own run time and `unreported_ms`, in milliseconds'}
         warm:
           type: string
           enum: [hit, first, empty, budget, draining, ended]
@@ -4245,10 +4245,10 @@ components:
 
     Times:
       type: object
-      description: The durations of the task's steps, in milliseconds. Each duration is measured with a single clock. A duration that the responding node cannot know is absent. After a retry, `backoff_ms` has the pauses before the retries, `earlier_ms` has the rest of the time until the task was last queued, and the later steps are those of the last attempt.
+      description: The durations of the task's steps, in milliseconds. Each duration is measured with a single clock. A duration that the responding node cannot know is absent. After a retry, `backoff_ms` has the pauses before the retries, `earlier_ms` has the rest of the time until the task was last queued, and the later steps are those of the last attempt. If no agent has reported these, for example because the node was lost, they are 0 and `unreported_ms` has the time of that attempt.
       additionalProperties: {type: number, minimum: 0}
       propertyNames:
-        enum: [accepted_ms, committed_ms, earlier_ms, backoff_ms, queued_ms, placed_ms, assigned_ms, image_ms, create_ms, start_ms, run_ms, output_ms, reported_ms, recorded_ms, transfer_ms, answered_ms, total_ms]
+        enum: [accepted_ms, committed_ms, earlier_ms, backoff_ms, queued_ms, placed_ms, assigned_ms, image_ms, create_ms, start_ms, run_ms, output_ms, reported_ms, unreported_ms, recorded_ms, transfer_ms, answered_ms, total_ms]
 
     Spec:
       type: object

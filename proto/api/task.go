@@ -326,7 +326,7 @@ type Task struct {
 	SubmittedAt time.Time `json:"submitted_at,omitzero"`
 	FinishedAt  time.Time `json:"finished_at,omitzero"`
 	Times       *Times    `json:"times,omitempty"`
-	OverheadMS  *float64  `json:"overhead_ms,omitempty"` // total minus the program's own run time
+	OverheadMS  *float64  `json:"overhead_ms,omitempty"` // total minus Times.Run and Times.Unreported
 	// Warm is "hit" if the task ran in a warm container. Otherwise it is the reason why
 	// it did not: first, empty, budget, draining or ended. It is empty if the node starts
 	// no warm containers.

@@ -20,4 +20,8 @@ type Times struct {
 	Transfer  *float64 `json:"transfer_ms,omitempty"`  // between the clocks of two machines
 	Answered  *float64 `json:"answered_ms,omitempty"`  // until the answer was written
 	Total     *float64 `json:"total_ms,omitempty"`
+
+	// Unreported is the time of a last attempt whose steps no agent has reported, for example because its node was lost.
+	// The steps from Image to Reported are 0 then.
+	Unreported *float64 `json:"unreported_ms,omitempty"`
 }

@@ -323,13 +323,14 @@ func showTimings(w io.Writer, t *api.Task) error {
 		{b.Run, "run", "the program itself"},
 		{b.Output, "output", "from its end until all output and files were kept"},
 		{b.Reported, "reported", "until the result was sent"},
+		{b.Unreported, "unreported", "the last attempt, whose steps its node has not reported"},
 		{b.Recorded, "recorded", "until the result was committed"},
 		{b.Transfer, "transfer", "between the clocks of two machines"},
 		{b.Answered, "answered", "until the response was written"},
 		{t.OverheadMS, "overhead", "everything except the run"},
 		{b.Total, "total", "from the request to the response"},
 	} {
-		if part.ms != nil {
+		if part.ms != nil && (*part.ms > 0 || b.Unreported == nil) { // beside unreported time, 0 means unknown
 			timings.Add(fmt.Sprintf("%12s", strconv.FormatFloat(*part.ms, 'f', 2, 64)), part.name, part.what)
 		}
 	}

@@ -24,6 +24,9 @@ func lost(at string, want, got any) (faults []string) {
 			if name == "transfer_ms" && transferIsDivided(want, object) {
 				continue
 			}
+			if (name == "transfer_ms" || name == "queued_ms") && transferIsQueued(want, object) {
+				continue
+			}
 			faults = append(faults, lost(at+"/"+name, value, has)...)
 		}
 		slices.Sort(faults)
@@ -54,6 +57,13 @@ func transferIsDivided(want, got map[string]any) bool {
 		}
 	}
 	return math.Abs(rest) < 0.01
+}
+
+// transferIsQueued reports whether a task that never had a node has its whole wait as queued. Releases up to 1.4.0
+// counted that wait as transfer.
+func transferIsQueued(want, got map[string]any) bool {
+	neverPlaced := want["placed_ms"] == nil && want["queued_ms"] == 0.0
+	return neverPlaced && got["queued_ms"] == want["transfer_ms"] && got["transfer_ms"] == 0.0
 }
 
 // asJSON converts a value to its JSON form: maps, lists and plain values.
