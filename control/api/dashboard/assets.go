@@ -101,8 +101,8 @@ func serveAsset(w http.ResponseWriter, r *route.Request) error {
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"plain": terminal.Plain, "sentence": sentence, "brief": brief, "short": short, "plural": plural, "command": commandOf,
-		"wholeCommand": wholeCommand,
-		"size":         size, "count": count, "cores": cores, "ms": milliseconds, "moment": moment, "clock": clock, "ago": ago,
+		"wholeCommand": wholeCommand, "messageParts": messageParts,
+		"size": size, "count": count, "cores": cores, "ms": milliseconds, "moment": moment, "clock": clock, "ago": ago,
 		"memory":   func(s api.Size) string { return size(int64(s)) },
 		"duration": func(d api.Duration) string { return duration(time.Duration(d)) },
 		"gauges":   gaugesOf, "hours": hours, "count64": count64,

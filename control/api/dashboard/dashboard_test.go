@@ -88,7 +88,8 @@ func TestNextAcceptsOnlyPagesOfTheDashboard(t *testing.T) {
 func TestNumbersAreFormattedForPeople(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{size(0), "0 B"}, {size(1023), "1023 B"}, {size(1536), "1.5 KiB"}, {size(64 << 30), "64 GiB"}, {size(300 << 20), "300 MiB"},
-		{milliseconds(1234567.89), "1,234,567.9"}, {count(12), "12"}, {count(123456), "123,456"},
+		{milliseconds(1234.56), "1,234.6 ms"}, {milliseconds(46_800_000), "13 h"},
+		{count(12), "12"}, {count(123456), "123,456"},
 		{shell([]string{"sh", "-c", "echo 'hi'; \x1b[1m"}), `sh -c 'echo '"'"'hi'"'"'; '`}, {shell([]string{""}), "''"},
 		{short("01m2345678901234567890"), "…34567890"}, {short("a1"), "a1"},
 		{durationMS(1500), "1.5 s"}, {durationMS(120_000), "2 min"}, {durationMS(70_000), "1 min 10 s"}, {durationMS(-5), "0 ms"}, {cores(250), "0.25"},

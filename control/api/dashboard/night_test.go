@@ -27,7 +27,7 @@ func TestABarOfLastNightLeadsToItsTasks(t *testing.T) {
 	failedAt(w, night.Add(time.Minute), apitest.Alice, "<b>nightly")
 	failedAt(w, night.Add(time.Hour), apitest.Alice, "later")
 	b := w.SignedIn(apitest.Alice)
-	w.Shows(b.Get("/ui/"), http.StatusOK, "No task has failed in the last hour", `href="/ui/?hours=24"`)
+	w.Shows(b.Get("/ui/"), http.StatusOK, `href="/ui/?hours=24"`)
 	overview := b.Get("/ui/?hours=24")
 	w.Shows(overview, http.StatusOK, ">"+night.Format("15:04")+"</text>", ">UTC</text>", "name=later")
 	bar := regexp.MustCompile(`/ui/tasks\?failed=true&amp;since=[^"]*`).Find(overview.Body)

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"ecs/control/api/dashboard/terminal"
 	"ecs/proto/api"
@@ -30,7 +31,7 @@ func (n nodeRow) condition() (badge, string) {
 	case n.Status == "left":
 		return badge{"left", "off"}, "has left the cluster"
 	case n.Status == "lost":
-		return badge{"lost", "bad"}, "has stopped responding; check its machine, or remove it with “ecsctl leave --force --node " + cmp.Or(n.Name, n.ID) + "”"
+		return badge{"lost", "bad"}, "has stopped responding; check its machine, or remove it with `ecsctl leave --force --node " + cmp.Or(n.Name, n.ID) + "`"
 	case n.Unfit != "":
 		return badge{"unhealthy", "bad"}, "can't run tasks: " + n.Unfit
 	case len(n.SetAside) > 0 && !n.Drain:
@@ -114,6 +115,23 @@ func nodesPage(t *request) error {
 type nodeView struct {
 	nodeRow
 	Tasks *taskList
+}
+
+// LostAt returns when a lost node has lost the last of the listed tasks, or the zero time. The cluster does not record
+// when the node itself was lost.
+func (v *nodeView) LostAt() (at time.Time) {
+	if v.Status != "lost" {
+		return at
+	}
+	for _, row := range v.Tasks.Tasks {
+		for _, a := range row.Attempts {
+			lostHere := a.Node == v.ID && a.Outcome == api.OutcomeNodeLost
+			if lostHere && a.Ended.After(v.RegisteredAt) && a.Ended.After(at) {
+				at = a.Ended
+			}
+		}
+	}
+	return at
 }
 
 func nodePage(t *request) (err error) {

@@ -25,6 +25,7 @@ type overviewView struct {
 	Timeline          timeline
 	Ranges            []choice
 	Now, Failures     []taskRow
+	FailedInDay       int
 	Paused            []api.ScheduleNotice
 	BatchRows         []batchRow
 	Zones             []zoneView
@@ -45,7 +46,7 @@ type zoneView struct {
 func overviewPage(t *request) error {
 	v := new(overviewView)
 	hours := cmp.Or(t.query("hours").Get("hours"), "1")
-	if err := t.v.Ask("/v2/overview?"+t.owned(url.Values{"hours": {hours}}).Encode(), &v.Overview); err != nil {
+	if err := v.read(t, hours); err != nil {
 		return err
 	}
 	for _, n := range []int{1, 6, 12, 24} {
@@ -75,6 +76,30 @@ func overviewPage(t *request) error {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
 	return t.renderLive("overview", page{Title: title, Nav: "overview", Data: v})
+}
+
+// read fetches the overview of 24 hours, so that the failures of the night are there in the morning, and then limits
+// the charts to the chosen hours.
+func (v *overviewView) read(t *request, hours string) error {
+	ask := func(hours string, into *api.Overview) error {
+		return t.v.Ask("/v2/overview?"+t.owned(url.Values{"hours": {hours}}).Encode(), into)
+	}
+	if err := ask("24", &v.Overview); err != nil {
+		return err
+	}
+	v.FailedInDay = v.Total.Failed
+	switch hours {
+	case "24":
+	case "1":
+		v.Periods, v.Total = v.Minutes, v.Hour
+	default:
+		var chosen api.Overview
+		if err := ask(hours, &chosen); err != nil {
+			return err
+		}
+		v.Periods, v.Total = chosen.Periods, chosen.Total
+	}
+	return nil
 }
 
 func (v *overviewView) concern(text, link, path string) {

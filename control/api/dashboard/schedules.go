@@ -3,7 +3,6 @@ package dashboard
 import (
 	"net/url"
 	"strconv"
-	"time"
 
 	"ecs/proto/api"
 )
@@ -17,15 +16,17 @@ type scheduleView struct {
 // SpecJSON returns all settings of the schedule's task.
 func (s scheduleView) SpecJSON() (string, error) { return specJSON(s.Spec) }
 
-// Badge returns the schedule's own state, whatever has become of its runs.
+// Badge returns the schedule's state, in the words of the overview.
 func (s scheduleView) Badge() badge {
 	switch {
 	case s.StoppedBecause != "":
 		return badge{"stopped", "bad"}
 	case s.Paused:
 		return badge{"paused", "off"}
-	case time.Since(s.Next[0]) > time.Minute:
-		return badge{"late", "warn"}
+	case s.Attention != nil && s.Attention.Reason == api.ScheduleFailed:
+		return badge{s.Attention.Reason, "bad"}
+	case s.Attention != nil:
+		return badge{s.Attention.Reason, "warn"}
 	}
 	return badge{"active", "good"}
 }

@@ -32,7 +32,7 @@ func TestTheOverviewNamesSchedulesThatNeedAttention(t *testing.T) {
 	}
 	w.Do(http.MethodPost, "/v2/schedules/resting/pause", "")
 	w.Shows(w.SignedIn(apitest.Alice).Get("/ui/"), http.StatusOK, "One thing needs attention", "prices has failed",
-		"0 of 1 items succeeded", "schedules/prices?owner="+apitest.Alice, "Paused schedules", "schedules/resting")
+		"the only item was cancelled", "schedules/prices?owner="+apitest.Alice, "Paused schedules", "schedules/resting")
 	w.Shows(w.SignedIn(apitest.Bob).Get("/ui/"), http.StatusOK, "Everything is all right")
 }
 

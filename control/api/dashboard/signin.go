@@ -85,7 +85,7 @@ func submitSignIn(t *request) (err error) {
 	s.Fault = sentence(p.Detail)
 	switch {
 	case link != "" && p.Code == api.CodeUnauthorized:
-		s.Fault += " Run “ecsctl dashboard” again for a new one."
+		s.Fault += " Run `ecsctl dashboard` again for a new one."
 	case errors.As(err, new(*auth.ExpiredError)): // its text has the remedy
 	case p.Code == api.CodeUnauthorized:
 		s.Fault = "Key and secret do not belong together, or the key was revoked or rotated. " +

@@ -37,8 +37,13 @@ func moment(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05")
 }
 
-// milliseconds formats a duration with one decimal, so that a column of them is aligned.
-func milliseconds(f float64) string { return group(strconv.FormatFloat(f, 'f', 1, 64)) }
+// milliseconds formats the duration of a step. It is more exact than duration for short steps.
+func milliseconds(f float64) string {
+	if f >= 10_000 {
+		return durationMS(f)
+	}
+	return group(strconv.FormatFloat(f, 'f', 1, 64)) + " ms"
+}
 
 func count(n int) string { return group(strconv.Itoa(n)) }
 
@@ -90,10 +95,13 @@ func cores(milli api.CPU) string {
 	return strconv.FormatFloat(float64((milli+5)/10)/100, 'f', -1, 64)
 }
 
-// clock formats a time of day in UTC, to the millisecond.
-func clock(t time.Time) string {
+// clock formats a time of day in UTC, to the millisecond. It adds the date if that differs from the date of since.
+func clock(since, t time.Time) string {
 	if t.IsZero() {
 		return ""
+	}
+	if t.UTC().Format(time.DateOnly) != since.UTC().Format(time.DateOnly) {
+		return t.UTC().Format("2006-01-02 15:04:05.000")
 	}
 	return t.UTC().Format("15:04:05.000")
 }

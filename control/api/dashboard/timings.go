@@ -13,7 +13,7 @@ type timingsPart struct {
 	Name, Means  string
 	MS           float64
 	Begin, Width float64
-	Tone         string // good: the program itself; off: time between two clocks
+	Tone         string // good: the program itself; warn: unreported; off: time between two clocks
 }
 
 // minWidth keeps short parts visible.
@@ -40,11 +40,12 @@ func waterfallOf(t *api.Times) *waterfall {
 		{"run", "the program itself", "good", t.Run},
 		{"output", "storing the rest of the output", "", t.Output},
 		{"reported", "sending the result to the leader", "", t.Reported},
+		{"unreported", "the last attempt, whose steps its node has not reported", "warn", t.Unreported},
 		{"recorded", "committing the result", "", t.Recorded},
 		{"answered", "writing the response", "", t.Answered},
 		{"transfer", "network transfer, between the clocks of two machines", "off", t.Transfer},
 	} {
-		if p.ms != nil {
+		if p.ms != nil && (*p.ms > 0 || t.Unreported == nil) { // beside unreported time, 0 means unknown
 			w.Parts = append(w.Parts, timingsPart{Name: p.name, Means: p.means, MS: *p.ms, Tone: p.tone})
 		}
 	}

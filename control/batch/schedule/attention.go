@@ -44,14 +44,10 @@ func statusOfRuns(times *crontab.Times, runs []state.Run) api.ScheduleAttention 
 	for _, r := range runs {
 		switch {
 		case r.Ends != nil:
-			bad := r.Ends.Failed + r.Ends.Cancelled
-			if bad == 0 || r.Fixed {
+			if r.Ends.Failed+r.Ends.Cancelled == 0 || r.Fixed {
 				return api.ScheduleAttention{}
 			}
-			cause := fmt.Sprintf("in %s, %d of %d items succeeded", runOf(times, r.DueAt), r.Ends.Succeeded, r.Ends.Succeeded+bad)
-			if r.Ends.Cancelled > 0 {
-				cause += fmt.Sprintf(" (%d cancelled)", r.Ends.Cancelled)
-			}
+			cause := "in " + runOf(times, r.DueAt) + ", " + failuresOf(r)
 			return api.ScheduleAttention{Reason: api.ScheduleFailed, Cause: cause, Batch: string(r.Batch)}
 		case r.Batch != "":
 			running = true
@@ -65,6 +61,23 @@ func statusOfRuns(times *crontab.Times, runs []state.Run) api.ScheduleAttention 
 		}
 	}
 	return api.ScheduleAttention{}
+}
+
+// failuresOf counts the items of a finished run that have not succeeded.
+func failuresOf(r state.Run) string {
+	failed, cancelled := r.Ends.Failed, r.Ends.Cancelled
+	all := r.Ends.Succeeded + failed + cancelled
+	switch {
+	case all == 1 && failed == 1:
+		return "the only item failed"
+	case all == 1:
+		return "the only item was cancelled"
+	case failed == 0:
+		return fmt.Sprintf("%d of %d items were cancelled", cancelled, all)
+	case cancelled == 0:
+		return fmt.Sprintf("%d of %d items failed", failed, all)
+	}
+	return fmt.Sprintf("%d of %d items failed (and %d cancelled)", failed, all, cancelled)
 }
 
 func runOf(times *crontab.Times, due time.Time) string {

@@ -67,14 +67,30 @@ func (x *Service) runsAs(sn *state.Snapshot, s *state.Schedule) (who access.Prin
 	case sn.CopyOf() != "":
 		stopped = state.ReasonCopy
 	case !ok || who.Owner != s.Owner || !who.Role.May(access.Run):
-		remedy := "you can store the schedule again with another key"
-		if _, ofTeam := access.TeamOf(s.Owner); ofTeam {
-			remedy = fmt.Sprintf("another key of the team can take over with `ecsctl schedules adopt %s`", s.Name)
-		}
-		stopped = fmt.Sprintf("the schedule's key %s was revoked, has expired or may no longer run tasks; %s, "+
-			"or an admin can extend an expired key", key, remedy)
+		stopped = x.whyKeyCannotRun(s, sn.Key(key))
 	}
 	return who, stopped
+}
+
+// whyKeyCannotRun says what has become of a schedule's key, and what to do. k is nil if the state has no such key.
+func (x *Service) whyKeyCannotRun(s *state.Schedule, k *access.Key) string {
+	remedy := "you can store the schedule again with another key"
+	if _, ofTeam := access.TeamOf(s.Owner); ofTeam {
+		remedy = fmt.Sprintf("another key of the team can take over with `ecsctl schedules adopt %s`", s.Name)
+	}
+	cause := "may no longer run tasks"
+	switch {
+	case k == nil: // it was in a file of users, or its record has been deleted
+		cause = "was revoked or removed"
+	case !k.Counts():
+		cause = "was revoked at " + k.RevokedAt.UTC().Format(dueLayout)
+	case k.ExpiredAt(x.Now()):
+		cause = "expired at " + k.ExpiresAt.UTC().Format(dueLayout)
+		remedy += ", or an admin can extend the key"
+	case k.Owner() != s.Owner:
+		cause = "no longer belongs to " + s.Owner
+	}
+	return fmt.Sprintf("the schedule's key %s %s; %s", s.Input.Template.Submitter(), cause, remedy)
 }
 
 // RefuseResume returns a *task.Error if the schedule could not start a run now.

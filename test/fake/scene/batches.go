@@ -53,6 +53,16 @@ func (s *Scene) storeBatch(at time.Time, b state.Batch, args func(index int) []s
 	}
 }
 
+// pauseBatch gives Key a batch that was paused before its first item.
+func (w *workload) pauseBatch() {
+	at := w.now.Add(-5 * time.Minute)
+	t := jobs[0].task(at, 0)
+	t.ID, t.Owner = batch.ID(t.ID), Key
+	w.storeBatch(at, state.Batch{Template: t, Name: "too-fast", Items: 500, Parallel: 8}, noArgs)
+	w.add(at, state.UpdateBatch{Batch: t.ID, Paused: new(true)})
+	w.Pages["batch-paused"] = "batches/" + string(t.ID)
+}
+
 // schedule gives Key a nightly schedule whose last runs have ended in several ways, and a team one without a key.
 func (w *workload) schedule() {
 	at := w.now.UTC().Add(-3 * time.Hour).Truncate(24 * time.Hour).Add((3 - 4*24) * time.Hour)

@@ -114,8 +114,9 @@ func (w *workload) expirePassword(due time.Time) {
 func (w *workload) revokeKey(due time.Time) {
 	t := named(due, "billing", "send-invoices", "shop/billing:7", "invoices send")
 	w.storeSchedule(t, due, fmt.Sprint(due.Hour()), 1, noArgs)
-	w.add(due.Add(-2*time.Hour), state.RevokeKey{ID: t.SubmittedBy, By: Admin})
-	w.settle(t, due, "the schedule's key "+t.SubmittedBy+" was revoked, has expired or may no longer run tasks")
+	revoked := due.Add(-2 * time.Hour)
+	w.add(revoked, state.RevokeKey{ID: t.SubmittedBy, By: Admin})
+	w.settle(t, due, "the schedule's key "+t.SubmittedBy+" was revoked at "+revoked.Format("2006-01-02 15:04 MST"))
 }
 
 // loseNode ends a long task that may run only once.
@@ -161,5 +162,6 @@ func (w *workload) missTag(at time.Time) {
 	t := named(at, "reports", "sales-report", "shop/reports:2.4.1", "report sales --mail")
 	w.add(at, state.Submit{Task: t})
 	r := task.Result{Outcome: task.ImageNotFound, Reason: "can't pull image shop/reports:2.4.1: it is not in the registry: manifest unknown"}
-	w.add(at.Add(time.Second), state.Finish{AttemptID: w.place(t.ID, 1, w.nodes[0], at), Result: r})
+	attempt := w.place(t.ID, 1, w.nodes[0], at)
+	w.add(at.Add(time.Second), state.Finish{AttemptID: attempt, Result: r, Timings: task.Timings{Image: time.Second}})
 }

@@ -47,6 +47,8 @@ func TestLinksLeadFromTheOverviewToEachCauseOfLastNight(t *testing.T) {
 	}
 	read(client.PostForm(s.URL+"/ui/sign-in", url.Values{"key": {scene.Key}, "secret": {scene.Secret}}))
 
+	read(client.Get(s.URL + "/ui/logs?cid=scene")) // each task links to it
+
 	// One page must name both the work and the cause.
 	missing := [][2]string{
 		{"load-orders", "FATAL: db password expired"},

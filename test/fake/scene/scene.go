@@ -78,7 +78,7 @@ func New(t testing.TB, agents int) *Scene {
 	rest := surroundings{scene: s}
 	server := httptest.NewServer(apitest.NewHandler(apitest.Config{Reader: rest, Explainer: rest, Outputs: rest, Sealer: rest,
 		Downloads: view.NewDownloads(rest.Downloads), Batches: s.batches(time.Now()), Auth: auth.NewKeyring(nil, "", rest),
-		Services: apitest.Services{Cluster: rest, History: s.history, Log: log, Version: s.info.Version}}))
+		Services: apitest.Services{Cluster: rest, Logs: rest, History: s.history, Log: log, Version: s.info.Version}}))
 	t.Cleanup(server.Close)
 	s.URL = server.URL
 	return s
@@ -120,6 +120,11 @@ func (s surroundings) Info() protoapi.Cluster {
 
 func (s surroundings) Health() protoapi.Health {
 	return protoapi.Health{Ready: true, Checks: []protoapi.Check{{Name: "raft", OK: true, Detail: "leader c1"}, {Name: "disk", OK: true}, {Name: "certificate", OK: true}}}
+}
+
+// Logs finds no lines, as in a cluster whose nodes have logged too much since.
+func (s surroundings) Logs(_ context.Context, search relay.LogSearch) protoapi.LogList {
+	return protoapi.LogList{CID: search.CID, Asked: len(s.scene.info.Members)}
 }
 
 func (s surroundings) Explain(context.Context, task.ID) (string, int, error) {

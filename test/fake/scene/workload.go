@@ -79,7 +79,8 @@ func (w *workload) play() {
 }
 
 // Work adds about that many tasks over the last hour, and two batches. In a failing cluster, which needs
-// nine agents, one agent is set aside, one is unfit, one is lost, a control node is down, and a task is stuck.
+// nine agents, one agent is set aside, one is unfit, one is lost, a control node is down, a task is stuck, a batch is
+// paused, and two schedules need attention.
 func (s *Scene) Work(tasks int, failing bool) *Scene {
 	w := &workload{Scene: s, now: time.Now(), random: rand.New(rand.NewPCG(1, 2)), failing: failing}
 	s.archive = s.resultFiles()
@@ -95,11 +96,12 @@ func (s *Scene) Work(tasks int, failing bool) *Scene {
 	w.batch(jobs[1], tasks/12, 14*time.Minute, 20*time.Minute)
 	w.storeImages()
 	w.useSecrets()
-	w.schedule()
 	if failing {
+		w.schedule()
 		w.breakDown()
 		w.passOn()
 		w.pull()
+		w.pauseBatch()
 	}
 	w.play()
 	return s

@@ -85,7 +85,7 @@ func TestEveryPageInLightDarkAndOnAPhone(t *testing.T) {
 				b.Holds("#verdict", text)
 			}
 			look(t, b, name+"-overview")
-			b.Do(chromedp.EmulateViewport(1360, 982, chromedp.EmulateScale(1.5)))
+			b.Do(chromedp.EmulateViewport(1360, 1025, chromedp.EmulateScale(1.5)))
 			save(t, b, name+"-readme", chromedp.CaptureScreenshot())
 			pages := map[string]string{"tasks": "tasks", "batches": "batches", "schedules": "schedules", "images": "images", "secrets": "secrets", "nodes": "nodes", "cluster": "cluster", "usage": "usage", "logs": "logs", "run": "run"}
 			maps.Copy(pages, s.Pages)
@@ -95,6 +95,10 @@ func TestEveryPageInLightDarkAndOnAPhone(t *testing.T) {
 					b.Holds("#why", "193.0 MiB of 514.0 MiB (37%)")
 				}
 				look(t, b, name+"-"+page)
+				if page == "batch-paused" {
+					b.Type("#pace button", "\r")
+					look(t, b, name+"-batch-pace")
+				}
 			}
 			b.Calm()
 		})
@@ -135,6 +139,13 @@ func TestABarOfLastNightLeadsToItsTasks(t *testing.T) {
 	b.Open(browser.Evaluate[string](b, "document.querySelector('#tasks .subject').pathname"))
 	b.Holds("h1", "load-orders")
 	look(t, b, "night-task")
+	b.Open(browser.Evaluate[string](b, "location.pathname") + "?attempt=1")
+	b.Holds("#output", "password expired")
+	look(t, b, "night-attempt")
+	b.Open("/ui/schedules/rebuild-index?owner=team:search")
+	look(t, b, "night-schedule")
+	b.Open("/ui/nodes/worker-6")
+	look(t, b, "night-node")
 	b.Calm()
 }
 
