@@ -33,3 +33,16 @@ func TestLogsShowsLinesAndWhoWasSilent(t *testing.T) {
 		t.Errorf("without --cid: got status %d, want %d", status, cli.ExitUsage)
 	}
 }
+
+func TestLogsOfAMissingAttemptNamesTheListOfAttempts(t *testing.T) {
+	const id = "01mbkbcf2hpcwp7j7mznrnjnkt"
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		json.NewEncoder(w).Encode(api.Task{ID: id, State: api.StateFinished, Attempts: []api.Attempt{{Number: 1}}})
+	}))
+	defer s.Close()
+	i := invoke(nil, "ECS_ENDPOINT="+s.URL)
+	status := i.Run([]string{"logs", "--attempt", "2", id})
+	if got := i.Err.String(); status != cli.ExitFailed || !strings.Contains(got, "tasks show "+id) {
+		t.Errorf("got status %d and %q, want the command that lists the attempts", status, got)
+	}
+}

@@ -42,14 +42,15 @@ func IsUnknownRoute(err error) bool {
 // IsUnknownMember reports whether the cluster has refused a JSON member of a request because the cluster is too old to know it.
 func IsUnknownMember(f api.Fault) bool { return strings.HasPrefix(f.Detail, "is not a known member") }
 
-// WithListHint is UnknownName if the cluster answered "not found", and otherwise returns err.
+// WithListHint is UnknownName if the cluster answered "not found" and err has no hint yet. Otherwise it returns err.
 // The cluster's own answer has no such hint, because other programs than ecsctl read it too.
 // If the cluster does not know the route, it is probably older than this program, and no list would help.
 func WithListHint(err error, lists string) error {
 	if IsUnknownRoute(err) {
 		return fmt.Errorf("the cluster does not know this request. Unless a name is empty or contains a slash, the cluster is too old for this command and has to be upgraded: %w", err)
 	}
-	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+	hasHint := errors.As(err, new(*unknownName))
+	if !hasHint && errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
 		return UnknownName(err, lists)
 	}
 	return err

@@ -38,7 +38,7 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 	if o.Attempt > 0 {
 		subject = "the attempt"
 		if task, err = task.OfAttempt(o.Attempt); err != nil {
-			return err
+			return cli.WithListHint(err, "`ecsctl tasks show "+id+"` lists them")
 		}
 	}
 	switch {
