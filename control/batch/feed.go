@@ -149,7 +149,9 @@ func ownRoom(sn *state.Snapshot, b *state.Batch, planned state.Waiting) int {
 	room := state.DefaultMaxPendingBytes/4 - own.Bytes - own.BackingOffBytes - planned.Bytes
 	n := int(room / state.Size(b.Template))
 	if b.Quota > 0 {
-		n = min(n, (b.Quota+1)/2-own.Tasks-own.BackingOff-planned.Tasks)
+		// Held items lower the quota instead of filling its half, or a paused batch could stop all others for good.
+		half := (b.Quota - own.HeldItems + 1) / 2
+		n = min(n, half-own.Tasks-(own.BackingOff-own.HeldItems)-planned.Tasks)
 	}
 	return n
 }

@@ -17,6 +17,8 @@ type Waiting struct {
 	// the owner did not cause them.
 	Failed      int
 	FailedBytes int64
+	// HeldItems is how many of BackingOff wait for their batch instead; see task.Hold.
+	HeldItems int
 
 	Held
 }
@@ -75,6 +77,9 @@ func (c *change) countWaiting(t *task.Task, sign int) {
 		c.depart(t)
 	}
 	w := c.changeWaiting(t.Owner)
+	if t.Held() {
+		w.HeldItems += sign
+	}
 	if t.Deferred() {
 		w.BackingOff += sign
 		w.BackingOffBytes += int64(sign) * Size(t)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/simulation"
 )
@@ -85,4 +86,24 @@ func TestANewPaceAppliesToTheItemsThatWaitAlready(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAPausedBatchLeavesRoomForItsOwnersOtherBatches(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Controls: 1, KeyQuota: 40}, func(c *simulation.Cluster) {
+		long := startBatch(c, api.BatchRequest{Task: simulation.Script("sleep", "10s")}, make([]api.BatchItem, 500))
+		c.Until(time.Minute, "half of the quota is used", func() bool {
+			b := c.Leader().Snapshot().Batch(task.ID(long.id))
+			return b.Running == 12 && b.Queued == 20
+		})
+		long.update(api.BatchUpdate{Paused: new(true)})
+		urgent := startBatch(c, api.BatchRequest{Task: simulation.Script("exit", "0")}, make([]api.BatchItem, 3))
+		time.Sleep(time.Minute)
+		if got := urgent.shown(); !got.Finished() {
+			c.T.Errorf("got %+v, which wait because %s", got.Counts, got.WaitingBecause)
+		}
+		if _, err := long.client.CancelBatch(c.T.Context(), long.id); err != nil {
+			c.T.Fatal(err)
+		}
+		urgent.results()
+	})
 }
