@@ -12,8 +12,8 @@
 //
 // The turns of a batch with a rate are not replicated, so a new leader first waits for one interval. Items become tasks
 // at most a second before their turns, so that they do not occupy nodes. A batch halts in the log entry that records
-// the decisive failure. While a batch is paused or above a lowered limit, the state holds its waiting tasks outside the
-// queue, and a paused batch gives no turns.
+// the decisive failure. While a batch is paused or above a lowered limit or rate, the state holds its waiting tasks
+// outside the queue, and a paused batch gives no turns.
 //
 // # Results
 //

@@ -126,6 +126,9 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 // wanted returns how many items of a batch should enter the queue now. planned are those of its
 // owner's other batches that are about to.
 func wanted(sn *state.Snapshot, b *state.Batch, planned state.Waiting) int {
+	if b.Held > 0 {
+		return 0 // those come first
+	}
 	target := max(minQueued, 2*b.Running)
 	if b.Queued > target/2 {
 		return 0 // fewer and larger commands cost less

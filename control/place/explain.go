@@ -25,11 +25,8 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if t.Paused != nil {
 		return t.Paused.Explain(), 0
 	}
-	if t.Held() && sn.Batch(t.Batch).Paused {
-		return "its batch is paused", 0
-	}
 	if t.Held() {
-		return fmt.Sprintf("its batch runs at most %d of its items at once", sn.Batch(t.Batch).Parallel), 0
+		return state.ExplainHold(sn.Batch(t.Batch)), 0
 	}
 	if t.BackingOff {
 		return backoff(t), 0

@@ -331,7 +331,9 @@ func (c *change) countItem(t *task.Task, sign int) {
 		b.Queued += sign
 		c.batches.noteImbalance(b)
 	default:
-		c.batches.change(t.Batch).Running += sign
+		b := c.batches.change(t.Batch)
+		b.Running += sign
+		c.batches.noteImbalance(b)
 	}
 }
 

@@ -168,6 +168,9 @@ func (cmd Progress) apply(c *change) Outcome {
 		next.MovedDeadline, next.ResumeFor = c.now.Add(t.ResumeFor), 0
 	}
 	c.put(t, &next)
+	if t.Batch != "" && c.batches.get(t.Batch).Held > 0 { // the next item may follow
+		c.batches.noteImbalance(c.batches.change(t.Batch))
+	}
 	return Outcome{Task: &next}
 }
 

@@ -36,7 +36,7 @@ func (cmd UpdateBatch) apply(c *change) Outcome {
 	b = c.batches.change(cmd.Batch)
 	b.Parallel = cmp.Or(cmd.Parallel, b.Parallel)
 	if cmd.Rate != nil {
-		b.Rate = *cmd.Rate
+		c.changeRate(b, *cmd.Rate)
 	}
 	if cmd.Paused != nil {
 		b.Paused = *cmd.Paused
@@ -45,11 +45,35 @@ func (cmd UpdateBatch) apply(c *change) Outcome {
 	return Outcome{}
 }
 
+// changeRate sets the rate of a batch. If that slows the batch down, its queued items are held. They would otherwise
+// fill the nodes and use up their time limits while they wait for their turns.
+func (c *change) changeRate(b *Batch, rate float64) {
+	if rate > 0 && (b.Rate == 0 || rate < b.Rate) {
+		for _, t := range slices.Collect(openItems(c.tasks, b)) {
+			if t.InQueue() {
+				c.hold(t)
+			}
+		}
+	}
+	b.Rate = rate
+}
+
 // isEnding reports whether a batch has finished, halted or been cancelled, so that it starts no further attempt.
 func isEnding(b *Batch) bool { return b.Finished() || b.StopAs == task.Cancelled }
 
 // AwaitsResume reports whether the batch is paused, and has not been ended in the meantime.
 func (b *Batch) AwaitsResume() bool { return b.Paused && !isEnding(b) }
+
+// ExplainHold says why a batch holds an item.
+func ExplainHold(b *Batch) string {
+	switch {
+	case b.Paused:
+		return "its batch is paused"
+	case excess(b) >= 0:
+		return fmt.Sprintf("its batch runs at most %d of its items at once", b.Parallel)
+	}
+	return fmt.Sprintf("its batch starts items at a rate of at most %.7g per second", b.Rate)
+}
 
 // excess returns how many tasks of a batch should be held in addition to those that are. It is negative if the
 // batch has room for more.
@@ -73,24 +97,36 @@ func (x *batchChange) noteImbalance(b *Batch) {
 }
 
 // balanceBatches takes items out of the queue while their batch is paused or has more tasks than Parallel, and puts
-// them back when it has room. Like haltBatches, it runs after each command, so no node gets such an item in between.
+// them back when it has room. With a rate, it has room for the starts of one second. Like haltBatches, it runs after
+// each command, so no node gets such an item in between.
 func (c *change) balanceBatches() {
 	for _, b := range c.batches.unbalanced {
 		items := slices.Collect(openItems(c.tasks, b))
 		for _, t := range slices.Backward(items) {
 			if excess(b) > 0 && t.InQueue() {
-				next := *t
-				next.Hold.Since = c.now
-				c.put(t, &next)
+				c.hold(t)
+			}
+		}
+		assigned := 0
+		for _, t := range items {
+			if t.State == task.Assigned {
+				assigned++
 			}
 		}
 		for _, t := range items {
-			if excess(b) < 0 && t.Held() {
+			if excess(b) < 0 && t.Held() && (b.Rate == 0 || float64(b.Queued+assigned) < b.Rate) {
 				c.release(t)
 			}
 		}
 	}
 	c.batches.unbalanced = nil
+}
+
+// hold takes an item out of the queue.
+func (c *change) hold(t *task.Task) {
+	next := *t
+	next.Hold.Since = c.now
+	c.put(t, &next)
 }
 
 // release puts a held item back into the queue.

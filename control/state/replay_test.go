@@ -85,7 +85,6 @@ func writeReplay(t *testing.T, name string) string {
 	addStoredCeiling(m.w)
 	addSettings(m.w)
 	addBundles(m.w)
-	addHeldItems(m.w)
 	addImages(m.w, 1)
 	addPauses(m.w, 1)
 	addHostChanges(m.w)
@@ -101,6 +100,7 @@ func writeReplay(t *testing.T, name string) string {
 	addCatchUps(m.w)
 	addKeyLifetimes(m.w)
 	addRevokedLinks(m.w, m.w.submit("linked", func(t *task.Task) { t.Owner = "linker" }).ID)
+	addHeldItems(m.w) // last, because other steps cancel all tasks
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))
@@ -128,6 +128,9 @@ func addHeldItems(w *world) {
 	w.must(state.UpdateBatch{Batch: b.ID, Parallel: 1, Rate: new(0.5)})
 	w.must(state.UpdateBatch{Batch: b.ID, Parallel: 2})
 	w.must(state.UpdateBatch{Batch: b.ID, Paused: new(true)})
+	if held := w.sn().Batch(b.ID).Held; held != 2 {
+		w.t.Fatalf("%d items are held, want 2", held)
+	}
 }
 
 // addBundles adds a batch whose record stays behind its bundle, and one whose files and results are in bundles.

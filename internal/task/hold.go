@@ -2,8 +2,9 @@ package task
 
 import "time"
 
-// Hold records how a batch has kept one of its items out of the queue, because the batch was paused or its limit of
-// parallel items was lowered. That time counts towards none of the item's timeouts. It exists since log version 10.
+// Hold records how a batch has kept one of its items out of the queue, because the batch was paused or its rate or
+// limit of parallel items was lowered. That time counts towards none of the item's timeouts. It exists since log
+// version 10.
 type Hold struct {
 	Since      time.Time     // zero unless the item is held now
 	ReleasedAt time.Time     // when the last hold ended

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -86,6 +87,25 @@ func TestANewPaceAppliesToTheItemsThatWaitAlready(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFirstRateLeavesTheNodesToOthersAndUsesUpNoTimeouts(t *testing.T) {
+	const items = 60
+	simulation.Bubble(t, simulation.Options{Controls: 1}, func(c *simulation.Cluster) {
+		r := api.BatchRequest{Task: simulation.Script("sleep", "2s")}
+		r.Task.Timeouts.Total = api.Duration(time.Minute)
+		b := startBatch(c, r, make([]api.BatchItem, items))
+		time.Sleep(1537 * time.Millisecond)
+		b.update(api.BatchUpdate{Rate: new(0.1)})
+		time.Sleep(15 * time.Second)
+		if got := b.shown(); got.Counts.Running > 2 || !strings.Contains(got.LimitedBecause, "rate") {
+			c.T.Errorf("%d items occupy nodes, and the others wait because %q", got.Counts.Running, got.LimitedBecause)
+		}
+		b.results()
+		if got := b.counts(); got.Succeeded != items {
+			c.T.Errorf("got %+v, want all items to succeed", got)
+		}
+	})
 }
 
 func TestAPausedBatchLeavesRoomForItsOwnersOtherBatches(t *testing.T) {
