@@ -173,3 +173,12 @@ ecsctl logs --attempt 4 $id; echo $?`)
 	s.Prints(t, "0\nout 1\nFATAL 1\nout 3\nFATAL 2\n  FATAL 1\n  FATAL 2\n backoff \n1\n")
 	says(t, s, "it has had 3", 1)
 }
+
+func TestLogsPointsToTheAttemptBeforeABackoff(t *testing.T) {
+	t.Parallel()
+	s := sharedCluster(t).Script(t, `id=$(ecsctl run -d --retry-program 1 --backoff 1h -l $GROUP $IMAGE sh -c 'echo out; exit 3')
+until ecsctl tasks show $id | grep -q ' exited '; do sleep 0.05; done
+ecsctl logs $id; ecsctl kill $id >/dev/null; ecsctl logs $id; ecsctl logs --attempt 1 $id`)
+	s.Prints(t, "out\n")
+	says(t, s, "--attempt 1 prints", 2)
+}

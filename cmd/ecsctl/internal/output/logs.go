@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"ecs/cmd/ecsctl/internal/cli"
@@ -41,6 +42,9 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 			return cli.WithListHint(err, "`ecsctl tasks show "+id+"` lists them")
 		}
 	}
+	if o.Attempt == 0 && !o.Follow {
+		p.pointToEarlierOutput(task)
+	}
 	switch {
 	case task.Finished():
 		p.timeout = logsTimeout
@@ -73,6 +77,24 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 		p.incomplete = true
 	}
 	return nil
+}
+
+// pointToEarlierOutput names the last attempt with output, if the task waits for a retry or has ended without one. It says
+// nothing about a program that has run, because scripts may compare that program's stderr.
+func (p *Printer) pointToEarlierOutput(task *api.Task) {
+	wrote := func(stdout, stderr *api.Stream) bool {
+		return stdout != nil && stderr != nil && stdout.Bytes+stderr.Bytes > 0
+	}
+	endedEmpty := task.Finished() && task.Outcome != api.OutcomeExited && !wrote(task.Stdout, task.Stderr)
+	if task.State != api.StatePending && !endedEmpty {
+		return
+	}
+	for _, a := range slices.Backward(task.Attempts) {
+		if wrote(a.Stdout, a.Stderr) {
+			p.say("the task has no output now; --attempt %d prints that of an earlier attempt", a.Number)
+			return
+		}
+	}
 }
 
 // printSoFar prints the last lines that an unfinished task has written.
