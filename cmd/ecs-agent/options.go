@@ -105,7 +105,8 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")
 	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the pulled and stored images that no task uses; 0: no limit. They are also removed when the disk runs short, the least recently used first. Images that you brought to the engine are never removed")
 	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest of the owner with the most is removed first. The default is at most a quarter of the disk")
-	fs.DurationVar(&o.spoolAge, "spool-age", task.MaxRunRetention, "`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
+	fs.DurationVar(&o.spoolAge, "spool-age", task.MaxRunRetention,
+		"`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
 	fs.StringVar(&o.storeCredentials, "object-store-credentials", "", "`FILE` with which this agent creates objects in the store that the control nodes name: an AWS credentials file for s3://, or for gs:// a configuration of workload identity federation or the JSON key of a service account; empty: the usual variables and files, or the instance's identity")
 	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
 	fs.IntVar(&o.warmCount, "warm-count", 0, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")

@@ -60,7 +60,8 @@ func allowedCallers() map[string]string {
 
 		"POST /v2/batches": runners, "GET /v2/batches": readers, "GET /v2/batches/:id": readers, "GET /v2/batches/:id/results": readers,
 		"POST /v2/batches/:id/update": runners,
-		"DELETE /v2/batches/:id":      runners, "POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
+		"DELETE /v2/batches/:id":      runners, "POST /v2/batches/:id/cancel": runners,
+		"POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
 		"PUT /v2/batches/:id/item-files": runners,
 
 		"GET /v2/schedules": readers, "PUT /v2/schedules/:name": runners, "GET /v2/schedules/:name": readers, "DELETE /v2/schedules/:name": runners,

@@ -16,7 +16,8 @@ import (
 // MaxBatchHead is the longest first line of a batch in bytes: a task, and its files_tar in base64.
 var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFiles)
 
-// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line, except for Columns and Pattern.
+// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line, except
+// for Columns and Pattern.
 type BatchHead struct {
 	Request
 	ItemFiles  bool

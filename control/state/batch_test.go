@@ -157,7 +157,8 @@ func checkBatch(t *testing.T, sn *state.Snapshot, b *state.Batch) {
 			t.Errorf("item %d of %s has %d tasks and ends, and %d items have started", index, b.ID(), n, b.Started)
 		}
 	}
-	if b.Queued != queued || b.Running != running || b.Succeeded != succeeded || b.Finished() == b.FinishedAt.IsZero() || !b.Stored() && b.Started > 0 {
+	if b.Queued != queued || b.Running != running || b.Succeeded != succeeded || b.Finished() == b.FinishedAt.IsZero() ||
+		!b.Stored() && b.Started > 0 {
 		t.Errorf("got %+v, want %d queued, %d running and %d succeeded", b, queued, running, succeeded)
 	}
 }

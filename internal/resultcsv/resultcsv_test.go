@@ -27,7 +27,8 @@ func TestCellsAreSafeAndNumbersStay(t *testing.T) {
 
 func TestDamagedOutputIsLeftOut(t *testing.T) {
 	r := &api.BatchResult{Name: "a", Outcome: api.OutcomeExited, Stdout: &api.Stream{Bytes: 2, Kept: 2, SHA256: "00"}}
-	if row, missing := New(new(api.Batch), r, Options{}).Row(r, []byte("12"), nil); string(row) != "a,output_missing,,\n" || missing == nil {
+	if row, missing := New(new(api.Batch), r, Options{}).Row(r, []byte("12"), nil); string(row) != "a,output_missing,,\n" ||
+		missing == nil {
 		t.Errorf("got %q, %q", row, missing)
 	}
 }

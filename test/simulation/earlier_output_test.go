@@ -80,7 +80,8 @@ func TestTheOutputOfAFailedAttemptOutlivesItsAgentAndGoesWithItsTask(t *testing.
 		}
 		holder := c.Agent(done.OutputOf(1).Result.Holder())
 		before := holder.SpoolBytes()
-		if _, err := c.Client.Do(context.Background(), c.Leader(), http.MethodDelete, "/v2/tasks/"+id, "", nil, new(api.RemovedTask)); err != nil {
+		if _, err := c.Client.Do(context.Background(), c.Leader(), http.MethodDelete, "/v2/tasks/"+id, "", nil,
+			new(api.RemovedTask)); err != nil {
 			t.Fatal(err)
 		}
 		if stored, after := c.Leader().Snapshot().StoredBy(done.Owner), holder.SpoolBytes(); stored != 0 || before == 0 || after != 0 {

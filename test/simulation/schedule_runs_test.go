@@ -51,7 +51,7 @@ func TestMissedTimesCanBeRun(t *testing.T) {
 		nextMinute()
 		first := ranFor(must(client.Batch(ctx, "a", 0)), "01:01")
 		ranFor(must(client.RetryBatch(ctx, first, "")), "01:01")
-		wantAttention(c, client, api.ScheduleFailed, "01:01 CET, 0 of 1")
+		wantAttention(c, client, api.ScheduleFailed, "01:01 CET, the only item failed")
 
 		r.Task.Command = simulation.Script("print", "hi").Command
 		must(client.ScheduleTask(ctx, r))
@@ -103,7 +103,7 @@ func TestARetryThatSucceedsEndsTheNeedForAttention(t *testing.T) {
 		run := must(client.StartSchedule(ctx, "a", ""))
 		must(client.CancelBatch(ctx, run.ID))
 		must(client.Batch(ctx, run.ID, time.Minute))
-		wantAttention(c, client, api.ScheduleFailed, "1 cancelled")
+		wantAttention(c, client, api.ScheduleFailed, "the only item was cancelled")
 		must(client.Batch(ctx, must(client.RetryBatch(ctx, run.ID, "")).ID, time.Minute))
 		wantAttention(c, client, "", "")
 	})

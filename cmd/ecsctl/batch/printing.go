@@ -40,7 +40,8 @@ func declarePrinting(flags *pflag.FlagSet) *printing {
 // declareCSV declares the flags for a table. A retry has none, because it prints only some of the items.
 func (p *printing) declareCSV(more string) {
 	p.flags.BoolVar(&p.csv, "csv", false, "print a table with each item's input, outcome, exit_code and stdout after all retries"+more)
-	p.flags.StringSliceVar(&p.table.Fields, "fields", nil, "with --csv, add a column for each of these `NAMES` of the JSON object that an item prints, as in price,title")
+	p.flags.StringSliceVar(&p.table.Fields, "fields", nil,
+		"with --csv, add a column for each of these `NAMES` of the JSON object that an item prints, as in price,title")
 	p.flags.BoolVar(&p.table.Exact, "exact-cells", false,
 		"with --csv, change no cell, even if a spreadsheet would take it for a formula; use it for programs")
 	p.flags.BoolVar(&p.table.Reasons, "reasons", false, "with --csv, add a column that says why an item has failed")

@@ -41,7 +41,8 @@ func (v *cronValue) Set(cron string) error {
 // Declare declares the flags.
 func (f *Flags) Declare(set *pflag.FlagSet) {
 	f.set = set
-	set.Var((*cronValue)(f), "schedule", "run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces the schedule of that name")
+	set.Var((*cronValue)(f), "schedule",
+		"run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces the schedule of that name")
 	set.StringVar(&f.TimeZone, "time-zone", "", "`ZONE` of --schedule, such as Europe/Berlin (default UTC)")
 	set.BoolVar(&f.Overlap, "overlap", false, "start a scheduled run even if the previous one has not finished, instead of skipping it")
 }

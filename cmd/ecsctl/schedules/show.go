@@ -89,7 +89,9 @@ func outlook(s *api.Schedule) string {
 }
 
 func showCommand(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "show NAME", Short: "Show a schedule with its command, its settings, its next times and its last 20 runs", Args: names(cli.ExactlyOne), Example: "  ecsctl schedules show prices"}
+	c := &cobra.Command{Use: "show NAME",
+		Short: "Show a schedule with its command, its settings, its next times and its last 20 runs",
+		Args:  names(cli.ExactlyOne), Example: "  ecsctl schedules show prices"}
 	owner := ownerFlag(c)
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Schedule, error) {
 		s, err := client.Schedule(ctx, api.ScheduleRef{Name: args[0], Owner: *owner})

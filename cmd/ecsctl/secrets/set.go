@@ -46,8 +46,10 @@ text of up to 64KiB. A single line loses its line ending, and several lines stay
 	flags := c.Flags()
 	flags.StringVar(&o.file, "file", "", "read the value from `FILE`")
 	flags.StringArrayVar(&o.hosts, "host", nil, "keep the value from programs, and add it to their HTTPS requests to `HOST`; repeat it, or use commas or @FILE")
-	flags.StringArrayVar(&o.headers, "header", nil, "with --host, the `HEADER` to add, with {} in the place of the value, such as 'Authorization: Bearer {}'")
-	flags.StringArrayVar(&o.users, "basic-user", nil, "with --host, send the value as the password of `USER` with Basic authentication, as git and pip need it")
+	flags.StringArrayVar(&o.headers, "header", nil,
+		"with --host, the `HEADER` to add, with {} in the place of the value, such as 'Authorization: Bearer {}'")
+	flags.StringArrayVar(&o.users, "basic-user", nil,
+		"with --host, send the value as the password of `USER` with Basic authentication, as git and pip need it")
 	for _, name := range []string{"value", "body", "from-literal"} { // gh and kubectl have such flags
 		flags.String(name, "", "")
 		flags.Lookup(name).Hidden = true

@@ -163,7 +163,8 @@ func tasksList(e *cli.Env) *cobra.Command {
 	json := cli.JSONFlag(c)
 	states := c.Flags().StringArray("state", nil, "only tasks in `STATE`: pending (which includes paused), assigned, running, paused or finished")
 	owner := c.Flags().String("owner", "", "only tasks of another `KEY`, of team:NAME, or of all keys with '*'; requires the role operate")
-	since := c.Flags().String("since", "", "only tasks that had not finished before `TIME`, such as 2026-03-01T03:00:00Z, or 8h for 8 hours ago")
+	since := c.Flags().String("since", "",
+		"only tasks that had not finished before `TIME`, such as 2026-03-01T03:00:00Z, or 8h for 8 hours ago")
 	until := c.Flags().String("until", "", "only tasks that were submitted before `TIME`, written as for --since")
 	all := c.Flags().BoolP("all", "a", false, "list all tasks")
 	c.RunE = func(c *cobra.Command, _ []string) error {

@@ -57,7 +57,8 @@ func TestShownTaskSaysWhatTheObjectStoreHas(t *testing.T) {
 		"truncated; the limit is 5GiB":              {Outputs: &api.Outputs{Truncated: true}, Spec: api.Spec{MaxOutputs: 5 << 30}},
 	} {
 		var out bytes.Buffer
-		if err := showTask(&out, &task, nil, time.Now()); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+		if err := showTask(&out, &task, nil, time.Now()); err != nil ||
+			!strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)
 		}
 	}

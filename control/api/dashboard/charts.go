@@ -116,7 +116,8 @@ func chartsOf(o *api.Overview) []chart {
 	return []chart{
 		chart{Title: "Finished tasks", Tone: "good", Figure: count(finished(o.Total)), Note: "in " + timelineOf(o).Name}.draw(o, inTasks,
 			series{Name: per, value: func(p api.Period) float64 { return float64(finished(p)) }}),
-		chart{Title: "Failed tasks", Tone: "bad", Failed: true, Figure: count(o.Total.Failed), Note: fmt.Sprintf("(%g%% of the finished ones)", percent(o.Total.Failed, finished(o.Total)))}.draw(o, inFailures,
+		chart{Title: "Failed tasks", Tone: "bad", Failed: true, Figure: count(o.Total.Failed),
+			Note: fmt.Sprintf("(%g%% of the finished ones)", percent(o.Total.Failed, finished(o.Total)))}.draw(o, inFailures,
 			series{Name: per, value: func(p api.Period) float64 { return float64(p.Failed) }}),
 		timeChart("Waiting time", o, func(p api.Period) *api.Percentiles { return p.Waited }),
 		timeChart("Run time", o, func(p api.Period) *api.Percentiles { return p.Ran }),

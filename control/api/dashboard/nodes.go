@@ -31,7 +31,9 @@ func (n nodeRow) condition() (badge, string) {
 	case n.Status == "left":
 		return badge{"left", "off"}, "has left the cluster"
 	case n.Status == "lost":
-		return badge{"lost", "bad"}, "has stopped responding; check its machine, or remove it with `ecsctl leave --force --node " + cmp.Or(n.Name, n.ID) + "`"
+		return badge{"lost", "bad"},
+			"has stopped responding; check its machine, or remove it with `ecsctl leave --force --node " +
+				cmp.Or(n.Name, n.ID) + "`"
 	case n.Unfit != "":
 		return badge{"unhealthy", "bad"}, "can't run tasks: " + n.Unfit
 	case len(n.SetAside) > 0 && !n.Drain:

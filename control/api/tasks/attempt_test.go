@@ -44,7 +44,8 @@ func TestEachAttemptHasItsOwnOutput(t *testing.T) {
 	}
 
 	browser, page := w.SignedIn(apitest.Alice), "/ui/tasks/"+string(id)
-	w.Shows(browser.Get(page), http.StatusOK, "Attempt 1 exited with 3", "&lt;b&gt;FATAL&lt;/b&gt;: db password expired", "Output of attempt 3")
+	w.Shows(browser.Get(page), http.StatusOK, "Attempt 1 exited with 3", "&lt;b&gt;FATAL&lt;/b&gt;: db password expired",
+		"Output of attempt 3")
 	earlier := browser.Get(page + "?attempt=1&find=password")
 	w.Shows(earlier, http.StatusOK, "Output of attempt 1", "<mark>password</mark>", "stream=stderr&amp;attempt=1")
 	if got := browser.Get(page + "/output?stream=stderr&attempt=1"); !strings.Contains(string(got.Body), "FATAL") {

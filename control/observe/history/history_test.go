@@ -57,8 +57,10 @@ func TestReportEqualsACountOfTheLastHour(t *testing.T) {
 					}
 				}
 			}
-			if got.Total.Failed != len(failures) || got.Total.Succeeded != len(ran)-len(failures) || !slices.Equal(got.Failures, failures[:keptFailures]) {
-				t.Errorf("seed %d, owner %s: got %+v and %v, want %d failures of %d", seed, owner, got.Total, got.Failures, len(failures), len(ran))
+			if got.Total.Failed != len(failures) || got.Total.Succeeded != len(ran)-len(failures) ||
+				!slices.Equal(got.Failures, failures[:keptFailures]) {
+				t.Errorf("seed %d, owner %s: got %+v and %v, want %d failures of %d", seed, owner, got.Total, got.Failures,
+					len(failures), len(ran))
 			}
 			slices.Sort(ran)
 			for _, c := range [][2]float64{{got.Total.Ran.P50, ran[(len(ran)-1)/2]}, {got.Total.Waited.P95, 2 * ran[(95*len(ran)-1)/100]}} {

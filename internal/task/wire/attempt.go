@@ -55,7 +55,8 @@ func fromAttemptOutput(o *task.AttemptOutput) *ecsv1.AttemptOutput {
 	if o == nil {
 		return nil
 	}
-	return &ecsv1.AttemptOutput{Stdout: FromStream(o.Stdout), Stderr: FromStream(o.Stderr), OutputAddr: o.OutputAddr, OutputNode: string(o.OutputNode)}
+	return &ecsv1.AttemptOutput{Stdout: FromStream(o.Stdout), Stderr: FromStream(o.Stderr), OutputAddr: o.OutputAddr,
+		OutputNode: string(o.OutputNode)}
 }
 
 func toAttemptOutput(m *ecsv1.AttemptOutput) *task.AttemptOutput {

@@ -62,7 +62,8 @@ func (w *workload) settle(t *task.Task, due time.Time, refusal string) *state.Ba
 	template.ID = batch.ID(jobs[0].task(due, 0).ID)
 	w.later(due, func() {
 		s := w.store.Snapshot().Schedules().Find(t.Owner, t.Spec.Labels["name"])
-		c := state.SettleRun{Owner: s.Owner, Name: s.Name, Revision: s.Revision, Run: state.Run{DueAt: due, Reason: refusal, Refused: refusal != ""}}
+		c := state.SettleRun{Owner: s.Owner, Name: s.Name, Revision: s.Revision,
+			Run: state.Run{DueAt: due, Reason: refusal, Refused: refusal != ""}}
 		if refusal == "" {
 			c.Template = &template
 		}
@@ -91,7 +92,8 @@ func (w *workload) attempt(id task.ID, number int, at time.Time, ran time.Durati
 }
 
 func exited(code int, stderr string) task.Result {
-	return task.Result{Outcome: task.Exited, HasExit: true, ExitCode: code, Stdout: streamOf(""), Stderr: streamOf(stderr), OutputAddr: "agent"}
+	return task.Result{Outcome: task.Exited, HasExit: true, ExitCode: code, Stdout: streamOf(""), Stderr: streamOf(stderr),
+		OutputAddr: "agent"}
 }
 
 // expirePassword fails a nightly task three times. Only its first two attempts say why.
@@ -161,7 +163,8 @@ func (w *workload) overlap(due time.Time) {
 func (w *workload) missTag(at time.Time) {
 	t := named(at, "reports", "sales-report", "shop/reports:2.4.1", "report sales --mail")
 	w.add(at, state.Submit{Task: t})
-	r := task.Result{Outcome: task.ImageNotFound, Reason: "can't pull image shop/reports:2.4.1: it is not in the registry: manifest unknown"}
+	r := task.Result{Outcome: task.ImageNotFound,
+		Reason: "can't pull image shop/reports:2.4.1: it is not in the registry: manifest unknown"}
 	attempt := w.place(t.ID, 1, w.nodes[0], at)
 	w.add(at.Add(time.Second), state.Finish{AttemptID: attempt, Result: r, Timings: task.Timings{Image: time.Second}})
 }
