@@ -46,7 +46,8 @@ func RenderSchedule(input *state.Batch) api.Schedule {
 	t, when := input.Template, input.Timing
 	v := api.Schedule{Name: when.Name, Owner: t.Owner, SubmittedBy: t.SubmittedBy,
 		Timing: api.Timing{Cron: when.Cron, TimeZone: when.TimeZone, Overlap: when.Overlap},
-		Next:   []time.Time{}, Runs: []api.ScheduleRun{}, Items: input.Items, Webhook: len(t.Webhook) > 0, UpdatedAt: input.StoredAt, Spec: renderSpec(&t.Spec)}
+		Next:   []time.Time{}, Runs: []api.ScheduleRun{}, Items: input.Items, Webhook: len(t.Webhook) > 0,
+		UpdatedAt: input.StoredAt, Spec: renderSpec(&t.Spec)}
 	v.Parallel, v.Rate = input.Parallel, input.Rate
 	v.Halt = renderHalt(input.Halt)
 	v.ItemFiles = input.HoldsItemFiles()

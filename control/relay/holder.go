@@ -34,8 +34,8 @@ func (r *Relay) Discard(ctx context.Context, t *task.Task) error {
 		if a.Output != nil && a.Number != t.Result.Attempt {
 			continue
 		}
-		if _, err := rpc.NewOutputClient(conn).Discard(ctx,
-			&ecsv1.DiscardRequest{Token: wire.FromAttemptID(a.AttemptID(t.ID))}); err != nil {
+		request := &ecsv1.DiscardRequest{Token: wire.FromAttemptID(a.AttemptID(t.ID))}
+		if _, err := rpc.NewOutputClient(conn).Discard(ctx, request); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func respell(field int, text string) (string, error) {
 	parts := strings.Split(text, ",")
 	for i, part := range parts {
 		if random().MatchString(part) {
-			return "", errors.New("H of Jenkins and ~ stand for a random value, so choose a number in their place")
+			return "", errors.New("the H of Jenkins and the ~ of OpenBSD stand for a random value, so choose a number in their place")
 		}
 		span, after, _ := strings.Cut(part, "/")
 		step, _ := strconv.Atoi(after) // the parser explains a step that is no number

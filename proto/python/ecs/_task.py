@@ -88,8 +88,8 @@ class Task:
         """Return the outcome and the output of an attempt that has ended, such as a failed one before a retry.
 
         Attempts are counted from 1, and `status()["attempts"]` lists them. The task may still be running. Raises
-        ValueError if the attempt has not ended, and OutputLost if the cluster has no record of its output. Only the last
-        attempt has files.
+        ValueError if the attempt has not ended, and OutputLost if the cluster has no record of its output. Only the
+        last attempt has files.
         """
         task = self.status()
         ended = [each for each in task["attempts"] if each["number"] == number and each.get("outcome")]
@@ -99,7 +99,8 @@ class Task:
             return Result(self._transport, ended[0], self.id, task.get("batch"))._prefetch()
         if task["state"] == "finished" and number == _last_attempt(task):
             return self.wait()
-        error = OutputLost(f"there is no output of attempt {number} of task {self.id}, which ended as {ended[0]['outcome']}")
+        outcome = ended[0]["outcome"]
+        error = OutputLost(f"there is no output of attempt {number} of task {self.id}, which ended as {outcome}")
         error.task = self.id
         raise error
 

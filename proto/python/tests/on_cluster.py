@@ -163,7 +163,8 @@ class Tasks(Case):
         program = sh("echo try $ECS_ATTEMPT >&2; [ $ECS_ATTEMPT = 2 ]")
         task = self.client.submit(IMAGE, program, retry={"program": 1, "backoff": 0.1})
         task.wait().check()
-        self.assertEqual([(each.exit_code, each.stderr) for each in map(task.attempt, (1, 2))], [(1, b"try 1\n"), (0, b"try 2\n")])
+        attempts = [task.attempt(1), task.attempt(2)]
+        self.assertEqual([(each.exit_code, each.stderr) for each in attempts], [(1, b"try 1\n"), (0, b"try 2\n")])
         self.assertRaisesRegex(ValueError, "no attempt 3", task.attempt, 3)
 
 
