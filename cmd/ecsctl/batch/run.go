@@ -69,7 +69,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	run.GroupFlags(c,
 		run.FlagGroup{Title: "Common Flags", Names: "input table name parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
 		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line"},
-		run.FlagGroup{Title: "Printing Flags", Names: "csv fields json tag unordered progress"})
+		run.FlagGroup{Title: "Printing Flags", Names: "csv fields exact-cells reasons bom json tag unordered progress"})
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if err := r.template.Schedule().Check(); err != nil {
 			return cli.Exit(cli.ExitUsage, err)

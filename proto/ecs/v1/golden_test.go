@@ -231,7 +231,7 @@ func (f *filler) message(t *testing.T, d protoreflect.MessageDescriptor, member 
 	}
 	for i := range d.Fields().Len() {
 		field := d.Fields().Get(i)
-		if field.ContainingOneof() == nil || field == member {
+		if oneof := field.ContainingOneof(); oneof == nil || oneof.IsSynthetic() || field == member {
 			f.set(t, m, field)
 		}
 	}
