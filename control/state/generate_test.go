@@ -71,7 +71,7 @@ func (m *model) setHosts() state.Command {
 // access returns a random change of keys, join tokens and certificates.
 func (m *model) access() state.Command {
 	id := fmt.Sprint("k", m.rng.IntN(6))
-	hash := [32]byte{byte(1 + m.w.index/100), byte(m.rng.IntN(2))}
+	hash := [32]byte{byte(1 + m.w.index/400), byte(m.rng.IntN(2))}
 	switch m.rng.IntN(8) {
 	case 7:
 		overlap := time.Duration(m.rng.IntN(3)) * time.Minute
@@ -87,7 +87,7 @@ func (m *model) access() state.Command {
 	case 1:
 		return state.RevokeKey{ID: id, By: "k0"}
 	case 2:
-		return state.PutToken{Token: access.Token{Hash: hash, Role: pick(m, "agent", "control"), Uses: 2 * int(hash[1]), ExpiresAt: m.w.now.Add(time.Duration(m.rng.IntN(200)) * time.Second)}}
+		return state.PutToken{Token: access.Token{Hash: hash, Role: pick(m, "agent", "control"), Uses: 2 * int(hash[1]), ExpiresAt: m.w.now.Add(time.Duration(m.rng.IntN(600)) * time.Second)}}
 	case 3:
 		return state.SpendToken{Hash: hash, Role: pick(m, "agent", "control"), Node: string(m.nodeID()), Request: [32]byte{byte(1 + m.rng.IntN(2))}}
 	default:
