@@ -77,8 +77,8 @@ func (p *DueTimes) restart(now time.Time) {
 	p.Through = later(p.Through, now)
 }
 
-// StoredAhead reports whether the schedule was stored while the clock was far ahead of now. It has not started a due
-// time yet, so none can start twice if it begins again from now.
+// StoredAhead reports whether the schedule was stored while the clock was far ahead of now. Such a schedule has
+// not started a scheduled run yet, so counting its due times from now again cannot repeat a run.
 func (s *Schedule) StoredAhead(now time.Time) bool {
 	startedOnTime := func(r Run) bool { return r.Batch != "" && !r.Manual }
 	return s.Position(now).Sub(now) > leastGap && !slices.ContainsFunc(s.Runs, startedOnTime)

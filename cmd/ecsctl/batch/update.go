@@ -59,7 +59,7 @@ func resumeCommand(e *cli.Env) *cobra.Command {
 	}, &api.BatchUpdate{Paused: new(false)})
 }
 
-// updating completes a command that applies a change to the unfinished batches of its argument.
+// updating makes the command c send change to each unfinished batch that its argument names, and returns c.
 func updating(e *cli.Env, c *cobra.Command, change *api.BatchUpdate) *cobra.Command {
 	find := takesBatch(e, c)
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (b *api.Batch, _ error) {
