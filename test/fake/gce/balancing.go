@@ -13,8 +13,11 @@ import (
 func (s *Server) prepareBackendService(_ *call, r *record) *apiError {
 	setDefaults(r.body, map[string]any{"loadBalancingScheme": "EXTERNAL", "protocol": "TCP", "sessionAffinity": "NONE"})
 	scheme := r.body["loadBalancingScheme"]
-	if scheme != "EXTERNAL" || r.body["protocol"] != "TCP" {
-		return failf(http.StatusNotImplemented, "notImplemented", "The fake implements only backend services with the scheme EXTERNAL and the protocol TCP")
+	if scheme != "EXTERNAL" && scheme != "INTERNAL" || r.body["protocol"] != "TCP" {
+		return failf(http.StatusNotImplemented, "notImplemented", "The fake implements only backend services with the scheme EXTERNAL or INTERNAL and the protocol TCP")
+	}
+	if old := s.resources[r.path]; old != nil && old.body["loadBalancingScheme"] != scheme {
+		return invalidf("resource.loadBalancingScheme", fmt.Sprint(scheme), "The load balancing scheme cannot be changed.")
 	}
 	if checks, _ := r.body["healthChecks"].([]any); len(checks) != 1 {
 		return invalidf("resource.healthChecks", "", "A regional backend service must have one health check.")
@@ -28,7 +31,7 @@ func (s *Server) prepareBackendService(_ *call, r *record) *apiError {
 			return invalidf(fmt.Sprintf("resource.backends[%d].balancingMode", i), fmt.Sprint(mode), "Balancing mode must be CONNECTION for an %s backend service.", scheme)
 		}
 	}
-	return nil
+	return s.checkServiceNetwork(r)
 }
 
 // balancer returns a forwarding rule with all that it refers to. All of that exists, because

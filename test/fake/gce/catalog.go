@@ -119,7 +119,8 @@ func (s *Server) places(collection string) []string {
 
 // checkPlace refuses a project, region or zone that does not exist.
 func (s *Server) checkPlace(c *call) *apiError {
-	if project := c.vars["project"]; project != s.config.Project && (images[project] == nil || c.Method != http.MethodGet) {
+	project := c.vars["project"]
+	if project != s.config.Project && !s.company.isHost(c.path) && (images[project] == nil || c.Method != http.MethodGet) {
 		return notFound("projects/" + project)
 	}
 	if strings.HasPrefix(c.method.ID, "compute.regions.") || strings.HasPrefix(c.method.ID, "compute.zones.") {

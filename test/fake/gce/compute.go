@@ -91,6 +91,9 @@ func (s *Server) compute(c *call) (any, *apiError) {
 		}
 		return special(s, c, r)
 	}
+	if verb == "getXpnHost" || verb == "enableXpnResource" {
+		return s.sharingCall(c, verb)
+	}
 	if kind == "zones" || kind == "regions" || kind == "projects" {
 		return s.placeCall(c, kind, verb)
 	}

@@ -14,13 +14,13 @@ import (
 
 // Leftovers names everything in the project that somebody has made and not removed, also
 // roles in the project's IAM policy. An empty result means that the project is as at the
-// beginning.
+// beginning. The networks of AddNetwork and what is in host projects do not count: see NetworkState.
 func (s *Server) Leftovers() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var left []string
 	for path := range s.resources {
-		if _, kind, _ := cutPlace(path); !collections[kind].catalog {
+		if _, kind, _ := cutPlace(path); !collections[kind].catalog && !s.company.isHost(path) && !slices.Contains(s.company.added, path) {
 			left = append(left, path)
 		}
 	}
@@ -33,7 +33,7 @@ func (s *Server) Leftovers() []string {
 	for _, binding := range objects(s.policy("projects/" + s.config.Project)["bindings"]) {
 		members, _ := binding["members"].([]any)
 		for _, member := range members {
-			if member != Owner {
+			if member != Owner && member != administrator {
 				left = append(left, fmt.Sprintf("%s for %s in the project's IAM policy", binding["role"], member))
 			}
 		}
@@ -123,6 +123,9 @@ func (s *Server) Preempt(ctx context.Context, zone, instance string) error {
 func member(authorization string) (string, bool) {
 	if authorization == "" || authorization == "Bearer "+ownerToken {
 		return Owner, true
+	}
+	if authorization == "Bearer "+networkOwnerToken {
+		return networkOwner, true
 	}
 	email := metadata.AccountOf(strings.TrimPrefix(authorization, "Bearer "))
 	return "serviceAccount:" + email, email != ""

@@ -53,6 +53,9 @@ func (s *Server) addInstances(c *call, r *record) (any, *apiError) {
 		if s.resources[path].changing {
 			return nil, notReady(path)
 		}
+		if network := r.body["network"]; network != nil && network != interfaces(s.resources[path].body)[0]["network"] {
+			return nil, failf(http.StatusBadRequest, "wrongNetwork", "The resource '%s' is not in the network '%s'", path, network)
+		}
 		if slices.Contains(r.members, path) {
 			return nil, failf(http.StatusBadRequest, "memberAlreadyExists", "The resource '%s' is already a member of '%s'", path, r.path)
 		}

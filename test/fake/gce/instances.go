@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,7 +124,7 @@ func (s *Server) prepareInstance(c *call, r *record) *apiError {
 		return fault
 	}
 	for i, network := range interfaces(r.body) {
-		if fault := s.connect(i, network); fault != nil {
+		if fault := s.connect(c, i, network); fault != nil {
 			return fault
 		}
 	}
@@ -138,7 +139,7 @@ func (s *Server) prepareInstance(c *call, r *record) *apiError {
 			return invalidf("resource.scheduling.preemptionNoticeDuration", fmt.Sprint(seconds), "Only Spot VMs have a notice, of 0 or 120 seconds.")
 		}
 	}
-	c.refused = s.checkInstance(c, r)
+	c.refused = cmp.Or(c.refused, s.checkInstance(c, r))
 	for i, disk := range objects(r.body["disks"]) {
 		if fault := s.addDisk(r, i, disk); fault != nil {
 			s.dropDisks(r)
@@ -251,14 +252,18 @@ func (s *Server) addDisk(r *record, i int, disk map[string]any) *apiError {
 }
 
 // connect gives a network interface its addresses.
-func (s *Server) connect(i int, network map[string]any) *apiError {
-	subnetwork := s.resources[s.reference(fmt.Sprint(network["subnetwork"]))]
-	if subnetwork == nil {
-		return invalidf(fmt.Sprintf("resource.networkInterfaces[%d]", i), "", "Network interface must specify a subnet if the network resource is in custom subnet mode.")
+func (s *Server) connect(c *call, i int, network map[string]any) *apiError {
+	field := fmt.Sprintf("resource.networkInterfaces[%d].subnetwork", i)
+	subnetwork, fault := s.subnetIn(region(c.vars["zone"]), field, network["subnetwork"])
+	if fault != nil {
+		return fault
+	}
+	if given := network["network"]; given != nil && given != subnetwork.body["network"] {
+		return invalidf(field, link(subnetwork.path), "The subnetwork does not belong to the network %v.", given)
 	}
 	network["name"] = fmt.Sprintf("nic%d", i)
 	network["network"] = subnetwork.body["network"]
-	network["networkIP"] = s.freeInternal(subnetwork)
+	network["networkIP"] = s.drawInternal(c, subnetwork)
 	for _, access := range objects(network["accessConfigs"]) {
 		setDefaults(access, map[string]any{"name": "External NAT", "type": "ONE_TO_ONE_NAT", "networkTier": "PREMIUM", "natIP": s.freeExternal()})
 	}

@@ -56,17 +56,12 @@ func (s *Server) forgetSubnetwork(r *record) {
 	network.body["subnetworks"] = slices.DeleteFunc(others, func(url any) bool { return url == link(r.path) })
 }
 
-func (s *Server) prepareFirewall(_ *call, r *record) *apiError {
-	if r.body["allowed"] == nil && r.body["denied"] == nil {
-		return invalidf("resource.allowed", "", "Must specify at least one of allowed or denied.")
-	}
-	setDefaults(r.body, map[string]any{"direction": "INGRESS", "priority": 1000})
-	return require(r.body, "network")
-}
-
 func (s *Server) prepareAddress(c *call, r *record) *apiError {
 	if r.body["addressType"] == "INTERNAL" {
-		return failf(http.StatusNotImplemented, "notImplemented", "The fake does not implement internal addresses")
+		return s.prepareInternalAddress(c, r)
+	}
+	if r.body["subnetwork"] != nil {
+		return invalidf("resource.subnetwork", fmt.Sprint(r.body["subnetwork"]), "Only an internal address has a subnetwork.")
 	}
 	if fault := s.checkQuota(c.vars["region"], "STATIC_ADDRESSES", 1); fault != nil {
 		return fault
@@ -109,7 +104,7 @@ func (s *Server) prepareHealthCheck(_ *call, r *record) *apiError {
 }
 
 // prepareForwardingRule gives the rule its address and marks a static one as used.
-func (s *Server) prepareForwardingRule(_ *call, r *record) *apiError {
+func (s *Server) prepareForwardingRule(c *call, r *record) *apiError {
 	if fault := require(r.body, "backendService"); fault != nil {
 		return fault
 	}
@@ -125,9 +120,16 @@ func (s *Server) prepareForwardingRule(_ *call, r *record) *apiError {
 	if service.body["loadBalancingScheme"] != r.body["loadBalancingScheme"] {
 		return invalidf("resource.loadBalancingScheme", shown(r.body["loadBalancingScheme"]), "The scheme of the backend service is %v.", service.body["loadBalancingScheme"])
 	}
+	subnet, fault := s.placeRule(c, r, service)
+	if fault != nil {
+		return fault
+	}
 	text, _ := r.body["IPAddress"].(string)
 	if text == "" {
 		r.body["IPAddress"] = s.freeExternal()
+		if subnet != nil {
+			r.body["IPAddress"] = s.drawInternal(c, subnet)
+		}
 		return nil
 	}
 	static := s.resources[s.reference(text)]
@@ -136,6 +138,9 @@ func (s *Server) prepareForwardingRule(_ *call, r *record) *apiError {
 	}
 	if static == nil {
 		return invalidf("resource.IPAddress", text, "The specified address is not reserved in the region.")
+	}
+	if static.body["subnetwork"] != r.body["subnetwork"] {
+		return invalidf("resource.IPAddress", text, "An internal rule needs an address of its subnetwork, and an external rule an external one.")
 	}
 	if users, _ := static.body["users"].([]any); len(users) > 0 && users[0] != link(r.path) {
 		return invalidf("resource.IPAddress", text, "Specified IP address is in-use and would result in a conflict.")

@@ -35,6 +35,16 @@ func cutPlace(path string) (place, collection, name string) {
 	return strings.Join(parts[:length], "/"), rest[0], rest[1]
 }
 
+// projectOf returns the project of a path that starts with projects/, or "".
+func projectOf(path string) string {
+	rest, is := strings.CutPrefix(path, "projects/")
+	if !is {
+		return ""
+	}
+	project, _, _ := strings.Cut(rest, "/")
+	return project
+}
+
 // addPlace sets the zone or region of a resource or an operation.
 func addPlace(body map[string]any, place string) {
 	switch parts := strings.Split(place, "/"); parts[2] {

@@ -13,11 +13,11 @@ import (
 var roles = map[string][]string{
 	"roles/owner":          {"*"},
 	"roles/compute.admin":  {"compute.*"},
-	"roles/compute.viewer": {"compute.*.get", "compute.*.list", "compute.images.getFromFamily"},
+	"roles/compute.viewer": {"compute.*.get", "compute.*.list", "compute.images.getFromFamily", "compute.instances.getEffectiveFirewalls"},
 	"roles/compute.instanceAdmin.v1": {"compute.*.get", "compute.*.list", "compute.images.*", "compute.disks.*", "compute.instances.*",
 		"compute.instanceGroups.*", "compute.instanceTemplates.*", "compute.addresses.use", "compute.networks.use",
 		"compute.subnetworks.use", "compute.subnetworks.useExternalIp"},
-	"roles/compute.networkUser":       {"compute.networks.use", "compute.subnetworks.use", "compute.subnetworks.useExternalIp"},
+	"roles/compute.networkUser":       {"compute.networks.use", "compute.subnetworks.get", "compute.subnetworks.use", "compute.subnetworks.useExternalIp"},
 	"roles/compute.imageUser":         {"compute.images.get", "compute.images.getFromFamily", "compute.images.list", "compute.images.useReadOnly"},
 	"roles/iam.serviceAccountUser":    {"iam.serviceAccounts.actAs", "iam.serviceAccounts.get", "iam.serviceAccounts.list"},
 	"roles/artifactregistry.reader":   {"artifactregistry.repositories.get"},
@@ -38,6 +38,27 @@ type need struct {
 	permission string
 	on         string
 	policies   []string
+}
+
+// needOn returns the need of a permission on a resource of the Compute API.
+func needOn(permission, path string) need {
+	return need{permission: permission, on: path, policies: []string{path}}
+}
+
+// firstBindings returns the bindings of a new project in which the operator has these roles.
+func firstBindings(operatorRoles []string) ([]any, error) {
+	bind := func(role, member string) any { return map[string]any{"role": role, "members": []any{member}} }
+	if operatorRoles == nil {
+		return []any{bind("roles/owner", Owner)}, nil
+	}
+	all := []any{bind("roles/owner", administrator)}
+	for _, role := range operatorRoles {
+		if roles[role] == nil {
+			return nil, fmt.Errorf("the fake does not know the role %q", role)
+		}
+		all = append(all, bind(role, Owner))
+	}
+	return all, nil
 }
 
 // Deny takes permissions from everybody, also from the project's owner: requests that need
@@ -72,11 +93,18 @@ func (s *Server) require(api string, c *call, needs ...need) *apiError {
 }
 
 func (s *Server) may(member string, n need) bool {
+	if member == networkOwner {
+		return true
+	}
 	if slices.Contains(s.denied, n.permission) {
 		return false
 	}
-	for _, resource := range append(n.policies, "projects/"+s.config.Project) {
-		for _, binding := range objects(s.policy(resource)["bindings"]) {
+	project := s.config.Project
+	if s.company.isHost(n.on) {
+		project = projectOf(n.on)
+	}
+	for _, resource := range append(n.policies, "projects/"+project) {
+		for _, binding := range objects(s.policies[resource]["bindings"]) {
 			members, _ := binding["members"].([]any)
 			if slices.Contains(members, any(member)) && applies(binding, n.on) && slices.ContainsFunc(roles[fmt.Sprint(binding["role"])], func(pattern string) bool {
 				matches, _ := path.Match(pattern, n.permission)
@@ -124,7 +152,7 @@ func permissionVerb(verb string) string {
 		return "create"
 	case "aggregatedList":
 		return "list"
-	case "wait", "getHealth", "listInstances":
+	case "wait", "getHealth", "listInstances", "getXpnHost":
 		return "get"
 	case "patch", "addInstances", "removeInstances":
 		return "update"
@@ -133,23 +161,42 @@ func permissionVerb(verb string) string {
 }
 
 func (s *Server) computeNeeds(c *call, kind, verb string) []need {
-	if s.config.Project != c.vars["project"] {
-		return nil // a public image
+	if s.config.Project != c.vars["project"] && !s.company.isHost(c.path) || verb == "testIamPermissions" {
+		return nil // Everybody may read public images, and ask for their own permissions.
 	}
 	on := strings.TrimSuffix(c.path, "/"+verb)
 	if given, is := c.body["name"].(string); is && verb == "insert" {
 		on += "/" + given
 	}
-	all := []need{{permission: "compute." + kind + "." + permissionVerb(verb), on: on}}
-	if kind != "instances" || verb != "insert" {
-		return all
+	permission := "compute." + kind + "." + permissionVerb(verb)
+	if verb != "insert" {
+		return []need{needOn(permission, on)}
 	}
-	subnetworks := "projects/" + s.config.Project + "/regions/" + region(c.vars["zone"]) + "/subnetworks"
-	all = append(all, need{permission: "compute.disks.create", on: strings.Replace(on, "/instances/", "/disks/", 1)},
-		need{permission: "compute.subnetworks.use", on: subnetworks}, need{permission: "compute.subnetworks.useExternalIp", on: subnetworks},
-		need{permission: "compute.instances.setServiceAccount", on: on})
+	if c.body["addressType"] == "INTERNAL" {
+		permission += "Internal"
+	}
+	all := []need{needOn(permission, on)}
+	body := c.body
+	if kind == "instances" {
+		all = append(all, needOn("compute.disks.create", strings.Replace(on, "/instances/", "/disks/", 1)),
+			needOn("compute.instances.setServiceAccount", on))
+	}
 	if url := c.query.Get("sourceInstanceTemplate"); url != "" {
-		all = append(all, need{permission: "compute.instanceTemplates.useReadOnly", on: s.reference(url)})
+		all = append(all, needOn("compute.instanceTemplates.useReadOnly", s.reference(url)))
+		if template := s.resources[s.reference(url)]; template != nil && body["networkInterfaces"] == nil {
+			body = template.body
+		}
+	}
+	if properties, has := body["properties"].(map[string]any); has {
+		body = properties
+	}
+	for _, user := range append(interfaces(body), body) {
+		if subnet := s.reference(fmt.Sprint(user["subnetwork"])); subnet != "" {
+			all = append(all, needOn("compute.subnetworks.use", subnet))
+			if len(objects(user["accessConfigs"])) > 0 {
+				all = append(all, needOn("compute.subnetworks.useExternalIp", subnet))
+			}
+		}
 	}
 	return all
 }

@@ -12,7 +12,7 @@ import (
 // the project, and the others to each region.
 var limits = map[string]float64{
 	"CPUS": 24, "N2_CPUS": 8, "PREEMPTIBLE_CPUS": 0, "CPUS" + allRegions: 32, "NVIDIA_L4_GPUS": 1, "GPUS" + allRegions: 0,
-	"INSTANCES": 24, "IN_USE_ADDRESSES": 8, "STATIC_ADDRESSES": 8, "SSD_TOTAL_GB": 250,
+	"INSTANCES": 24, "IN_USE_ADDRESSES": 8, "STATIC_ADDRESSES": 8, "INTERNAL_ADDRESSES": 200, "SSD_TOTAL_GB": 250,
 }
 
 const allRegions = "_ALL_REGIONS"
@@ -33,9 +33,11 @@ func (s *Server) usage(in, metric string) float64 {
 			continue
 		}
 		switch {
-		case kind == "addresses" && metric == "STATIC_ADDRESSES":
+		case r.body["addressType"] == "EXTERNAL" && metric == "STATIC_ADDRESSES":
 			used++
-		case kind == "forwardingRules" && metric == "IN_USE_ADDRESSES":
+		case r.body["addressType"] == "INTERNAL" && metric == "INTERNAL_ADDRESSES":
+			used++
+		case kind == "forwardingRules" && r.body["loadBalancingScheme"] == "EXTERNAL" && metric == "IN_USE_ADDRESSES":
 			used++
 		case kind == "disks" && metric == "SSD_TOTAL_GB":
 			used += ssd(r.body["type"], r.body["sizeGb"])

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -48,7 +49,7 @@ func (s *Server) finishBody(r *record) *apiError {
 		return fault
 	}
 	_, fault := s.eachReference("resource", r.body, func(path, target string) (string, *apiError) {
-		return link(target), s.usable(path, target)
+		return link(target), cmp.Or(s.company.checkSharing(r, path, target), s.usable(path, target))
 	})
 	return fault
 }

@@ -23,6 +23,9 @@ type Config struct {
 	Project string
 	// ProjectNumber is the number of the project, 123456789012 if it is 0.
 	ProjectNumber int64
+	// OperatorRoles are the roles that the sender of requests without a token has in the project.
+	// If it is nil, that is roles/owner.
+	OperatorRoles []string
 	// Machines makes real machines of the instances. If nil, they are only Records.
 	Machines Machines
 	// OperationTime is how long operations take, in addition to what the machines take. New
@@ -53,9 +56,12 @@ type Config struct {
 	Log func(line string)
 }
 
-// Owner is the member of IAM policies that owns the project. Requests without a token are
-// this user's.
+// Owner is the member of IAM policies that owns the project, unless Config.OperatorRoles is set.
+// Requests without a token are this user's.
 const Owner = "user:operator@example.com"
+
+// administrator owns the project if the operator does not.
+const administrator = "user:administrator@example.com"
 
 // Server is the fake. It is an http.Handler, for use with an http.Server of the caller.
 type Server struct {
@@ -79,6 +85,7 @@ type Server struct {
 	deleted    map[string]map[string]any // service accounts that existed, by email
 	handled    uint64                    // number of requests
 	policies   map[string]map[string]any // IAM policies by resource
+	company    company
 	violations []string
 	denied     []string           // permissions that nobody has
 	internal   bool               // the organization forbids external addresses on instances
@@ -126,8 +133,11 @@ func New(config Config) (*Server, error) {
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.addCatalog()
-	s.policies["projects/"+config.Project] = map[string]any{"version": 1, "etag": "ACAB",
-		"bindings": []any{map[string]any{"role": "roles/owner", "members": []any{Owner}}}}
+	bindings, err := firstBindings(config.OperatorRoles)
+	if err != nil {
+		return nil, err
+	}
+	s.policy("projects/" + config.Project)["bindings"] = bindings
 	return s, nil
 }
 
@@ -241,7 +251,7 @@ func (s *Server) read(r *http.Request, api, path string) (*call, *apiError) {
 		return nil, statusf(http.StatusUnauthorized, "UNAUTHENTICATED", "Request had invalid authentication credentials. Expected OAuth 2 access token, login cookie or other valid authentication credential.")
 	}
 	c.path, _ = url.PathUnescape(path)
-	if s.config.Fault != nil {
+	if s.config.Fault != nil && c.member != networkOwner {
 		c.fault = s.config.Fault(m.ID)
 	}
 	if strings.HasPrefix(r.URL.Path, "/upload/") {
