@@ -37,6 +37,14 @@ func prefixes(texts ...string) (all []netip.Prefix) {
 	return all
 }
 
+// PrivateNetworks returns the IPv4 ranges for private networks, including the one for carrier-grade NAT.
+func PrivateNetworks() []netip.Prefix { return slices.Clone(private) }
+
+// IsPrivate reports whether all addresses of a network are in PrivateNetworks.
+func IsPrivate(n netip.Prefix) bool {
+	return slices.ContainsFunc(private, func(p netip.Prefix) bool { return p == n || isPartOf(n, p) })
+}
+
 // Permits reports whether an address may be called. An address of IPv6 that stands for one of IPv4
 // is judged as that one.
 func (g Guard) Permits(addr netip.Addr) bool {

@@ -51,14 +51,23 @@ func ParsePolicy(allow, deny, listsAllow []string) (p Policy, err error) {
 	return p, nil
 }
 
+// ParseNetwork parses an IPv4 network, or an address as the network that has only that address. The result is not masked.
+func ParseNetwork(text string) (netip.Prefix, error) {
+	network, err := netip.ParsePrefix(text)
+	if err != nil {
+		network, err = netip.ParsePrefix(text + "/32")
+	}
+	if err != nil || !network.Addr().Is4() {
+		return netip.Prefix{}, fmt.Errorf("%q: want an IPv4 address or a network such as 10.20.0.0/24", text)
+	}
+	return network, nil
+}
+
 func parseNetworks(texts []string) (all []netip.Prefix, _ error) {
 	for _, text := range texts {
-		network, err := netip.ParsePrefix(text)
+		network, err := ParseNetwork(text)
 		if err != nil {
-			network, err = netip.ParsePrefix(text + "/32")
-		}
-		if err != nil || !network.Addr().Is4() {
-			return nil, fmt.Errorf("%q: want an IPv4 address or a network such as 10.20.0.0/24", text)
+			return nil, err
 		}
 		all = append(all, network.Masked())
 	}

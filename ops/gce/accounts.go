@@ -40,15 +40,8 @@ func (bp *blueprint) serviceAccount(ctx context.Context, role string) *resource 
 	path := "projects/" + d.Project + "/serviceAccounts/" + email
 	r := &resource{kind: "service account", name: name}
 	r.look = func(ctx context.Context) (*found, error) {
-		var have *iam.ServiceAccount
-		err := bp.project.request(ctx, "look for "+r.String(), func() (err error) {
-			have, err = accounts.Get(path).Context(ctx).Do()
-			return bp.aboutAccount(ctx, email, "get", err)
-		})
-		if missing(err) {
-			return nil, nil
-		}
-		if err != nil {
+		have, err := bp.readAccount(ctx, role)
+		if have == nil {
 			return nil, err
 		}
 		return &found{state: have.Email, foreign: have.Description != d.mark()}, nil
@@ -67,6 +60,19 @@ func (bp *blueprint) serviceAccount(ctx context.Context, role string) *resource 
 		})
 	}
 	return r
+}
+
+// readAccount returns the service account for a role, or nil if it does not exist.
+func (bp *blueprint) readAccount(ctx context.Context, role string) (have *iam.ServiceAccount, err error) {
+	email := bp.d.account(role)
+	err = bp.project.request(ctx, "look for service account "+bp.d.named(role), func() (err error) {
+		have, err = bp.project.IAM.Projects.ServiceAccounts.Get("projects/" + bp.d.Project + "/serviceAccounts/" + email).Context(ctx).Do()
+		return bp.aboutAccount(ctx, email, "get", err)
+	})
+	if missing(err) {
+		return nil, nil
+	}
+	return have, err
 }
 
 // aboutAccount finds out what the error of a request about a service account means. IAM answers
@@ -120,7 +126,7 @@ func (bp *blueprint) permissions(ctx context.Context) *resource {
 	}
 	control, own := member(bp.d.account(roleControl)), bp.d.ownMachines()
 	// The condition does not hold for lists, operations, the subnetwork and the image, so those need roles of their own.
-	grants := []grant{{limitedRole, control}, {agentRole, control}, {"roles/compute.networkUser", control}, {"roles/compute.imageUser", control},
+	grants := []grant{{limitedRole, control}, {agentRole, control}, {networkUserRole, control}, {"roles/compute.imageUser", control},
 		{agentRole, member(bp.d.account(roleAgent))}}
 	return bp.policy(projectPermissions, project, grants, access{
 		former: []grant{{controlRole, control}},

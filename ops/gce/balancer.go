@@ -30,12 +30,24 @@ func (bp *blueprint) balancer(ctx context.Context) []*resource {
 	return append(all, bp.backendService(ctx, backends), bp.forwardingRule(ctx))
 }
 
+// scheme returns Google's word for the kind of the cluster's address and load balancer.
+func scheme(d *Deployment) string {
+	if d.Access.Internal {
+		return "INTERNAL"
+	}
+	return "EXTERNAL"
+}
+
 func (bp *blueprint) address(ctx context.Context) *resource {
 	d, addresses := bp.d, bp.project.Compute.Addresses
-	first := &compute.Address{Name: d.Prefix(), Description: d.mark(), AddressType: "EXTERNAL"}
+	first := &compute.Address{Name: d.Prefix(), Description: d.mark(), AddressType: scheme(d)}
+	kind := "address"
+	if d.Access.Internal {
+		kind, first.Subnetwork = "internal address", d.subnet.path()
+	}
 	want := *first
 	want.Labels = d.labels() // the API's description says that only setLabels sets them
-	return computeResource(bp.project, "address", want.Name, &want, calls[compute.Address]{
+	return computeResource(bp.project, kind, want.Name, &want, calls[compute.Address]{
 		get: addresses.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return addresses.Insert(d.Project, d.Region, first).RequestId(id).Context(ctx)
@@ -76,7 +88,7 @@ func (bp *blueprint) healthCheck(ctx context.Context) *resource {
 // deleted.
 func (bp *blueprint) instanceGroup(ctx context.Context, zone string) *resource {
 	d, groups := bp.d, bp.project.Compute.InstanceGroups
-	want := &compute.InstanceGroup{Name: d.named(zone), Description: d.mark(), Network: d.global("networks", d.Prefix())}
+	want := &compute.InstanceGroup{Name: d.named(zone), Description: d.mark(), Network: d.subnet.network}
 	return computeResource(bp.project, "instance group", want.Name, want, calls[compute.InstanceGroup]{
 		get: groups.Get(d.Project, zone, want.Name).Context(ctx),
 		insert: func(id string) changer {
@@ -90,9 +102,12 @@ func (bp *blueprint) instanceGroup(ctx context.Context, zone string) *resource {
 
 func (bp *blueprint) backendService(ctx context.Context, backends []*compute.Backend) *resource {
 	d, services := bp.d, bp.project.Compute.RegionBackendServices
-	want := &compute.BackendService{Name: d.Prefix(), Description: d.mark(), Protocol: "TCP", LoadBalancingScheme: "EXTERNAL",
+	want := &compute.BackendService{Name: d.Prefix(), Description: d.mark(), Protocol: "TCP", LoadBalancingScheme: scheme(d),
 		HealthChecks: []string{d.regional("healthChecks", d.Prefix())}, Backends: backends,
 		ConnectionDraining: &compute.ConnectionDraining{DrainingTimeoutSec: drainSeconds}}
+	if d.Access.Internal { // otherwise Google looks for the network of the first instance, and there is none yet
+		want.Network = d.subnet.network
+	}
 	return computeResource(bp.project, "backend service", want.Name, want, calls[compute.BackendService]{
 		get: services.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
@@ -112,12 +127,17 @@ func (bp *blueprint) backendService(ctx context.Context, backends []*compute.Bac
 func (bp *blueprint) forwardingRule(ctx context.Context) *resource {
 	d, rules := bp.d, bp.project.Compute.ForwardingRules
 	want := &compute.ForwardingRule{Name: d.Prefix(), Description: d.mark(),
-		IPProtocol: "TCP", LoadBalancingScheme: "EXTERNAL", Ports: publicPorts,
+		IPProtocol: "TCP", LoadBalancingScheme: scheme(d), Ports: publicPorts,
 		BackendService: d.regional("backendServices", d.Prefix())}
+	kind := "forwarding rule"
+	if d.Access.Internal {
+		kind, want.Network, want.Subnetwork = "internal forwarding rule", d.subnet.network, d.subnet.path()
+		want.AllowGlobalAccess = true // for callers and VPN tunnels in other regions
+	}
 	first := *want
 	first.IPAddress = d.regional("addresses", d.Prefix()) // the API returns the address itself
 	want.Labels = d.labels()
-	return computeResource(bp.project, "forwarding rule", want.Name, want, calls[compute.ForwardingRule]{
+	return computeResource(bp.project, kind, want.Name, want, calls[compute.ForwardingRule]{
 		get: rules.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return rules.Insert(d.Project, d.Region, &first).RequestId(id).Context(ctx)

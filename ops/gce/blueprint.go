@@ -26,14 +26,19 @@ func (bp *blueprint) keepZonesOf(all []*Instance) {
 // foundation returns the resources that the instance templates need, in the order of
 // their creation.
 func (bp *blueprint) foundation(ctx context.Context) []*resource {
-	return slices.Concat(bp.accounts(ctx), bp.readers(bp.d.repositories), bp.buckets(ctx), bp.results(ctx), bp.network(ctx), bp.nat(ctx), bp.balancer(ctx))
+	return slices.Concat(bp.accounts(ctx), bp.readers(bp.d.repositories), bp.buckets(ctx), bp.results(ctx),
+		bp.network(ctx), bp.firewalls(ctx), bp.nat(ctx), bp.balancer(ctx))
 }
 
 // adjustable returns the part of the foundation that an upgrade may have to make or change: the
 // limited roles and the bucket for results, which clusters of earlier releases lack, and what depends on the zones, on
-// the repositories and on whether machines have external addresses.
+// the repositories, on allow_from and on whether machines have external addresses.
 func (bp *blueprint) adjustable(ctx context.Context) []*resource {
-	return slices.Concat([]*resource{bp.permissions(ctx)}, bp.readers(bp.d.repositories), bp.results(ctx), bp.nat(ctx), bp.balancer(ctx))
+	var firewalls []*resource
+	if bp.d.Access.allowed != nil {
+		firewalls = bp.firewalls(ctx)
+	}
+	return slices.Concat([]*resource{bp.permissions(ctx)}, bp.readers(bp.d.repositories), bp.results(ctx), firewalls, bp.nat(ctx), bp.balancer(ctx))
 }
 
 // all returns the foundation, followed by the instance templates that exist and the

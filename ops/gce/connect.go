@@ -23,11 +23,12 @@ import (
 // of the cluster's own authority, also if it has another one for its callers.
 const controlName = "control.ecs.internal"
 
-// Endpoint is how a running cluster is reached from outside: its public address, and the hash
+// Endpoint is how a running cluster is reached from outside: its address, and the hash
 // of the authority that signs the certificates of its control nodes.
 type Endpoint struct {
 	Address   string
 	Authority [32]byte
+	condition string // see Access.condition
 }
 
 // URL returns the address of the HTTP API.
@@ -37,10 +38,21 @@ func (d Endpoint) URL() string { return "https://" + net.JoinHostPort(d.Address,
 // balancer keeps connections to machines that are gone, so pings find out.
 func (d Endpoint) Transport() *http.Transport {
 	return &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 5 * time.Second}).DialContext,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 5 * time.Second}).DialContext(ctx, network, address)
+			return conn, d.explain(err)
+		},
 		TLSHandshakeTimeout: 5 * time.Second, ForceAttemptHTTP2: true, TLSClientConfig: d.trust(nil),
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 	}
+}
+
+// explain adds to the error of a connection, which may be nil, where callers have to be.
+func (d Endpoint) explain(err error) error {
+	if err == nil || d.condition == "" {
+		return err
+	}
+	return fmt.Errorf("%w (this machine must be %s)", err, d.condition)
 }
 
 // trust checks certificates by the authority and not by host names. saw is called with
@@ -68,7 +80,7 @@ func (d Endpoint) saveAuthority(ctx context.Context, file string) error {
 	})}
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(d.Address, "443"))
 	if err != nil {
-		return err
+		return d.explain(err)
 	}
 	if err := conn.Close(); err != nil {
 		return err
@@ -92,7 +104,7 @@ func (m *Manager) Endpoint(ctx context.Context) (Endpoint, error) {
 	}
 	for _, i := range ofRole(all, roleControl) {
 		if pin := gce.ParseAuthority(i.Authority); pin != nil && address != "" {
-			return Endpoint{address, *pin}, nil
+			return Endpoint{Address: address, Authority: *pin, condition: m.d.Access.condition()}, nil
 		}
 	}
 	if err != nil {
@@ -120,7 +132,7 @@ func (d *Deployment) whereToLook(all []*Instance) string {
 	return "The log of the first one: " + d.logOf(first)
 }
 
-// AwaitCluster waits until the cluster answers at its public address, and saves the
+// AwaitCluster waits until the cluster answers at its address, and saves the
 // certificate of its authority beside deployment.json.
 func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Endpoint, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, within, errTooLong)

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -12,7 +13,7 @@ import (
 )
 
 // Create makes what the cluster lacks, up to its instances, which then make the cluster
-// by themselves. With dryRun it only says what it would do. It returns the public address;
+// by themselves. With dryRun it only says what it would do. It returns the cluster's address;
 // "" if there is none yet.
 func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address string, err error) {
 	all, err := m.checkCreate(ctx, p)
@@ -40,8 +41,11 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	return address, m.populate(ctx, all, r, founds, dryRun)
 }
 
-// provide makes everything that new instances need. It returns the public address, and what to make them from.
+// provide makes everything that new instances need. It returns the cluster's address, and what to make them from.
 func (m *Manager) provide(ctx context.Context, p *Packages, all []*Instance, first clusterfiles.Credentials, dryRun bool) (address string, next *release, err error) {
+	if err := (sharedVPC{m}).request(ctx, dryRun); err != nil {
+		return "", nil, err
+	}
 	for _, r := range m.blueprint.foundation(ctx) {
 		if err := m.project.ensure(ctx, r, dryRun); err != nil {
 			return "", nil, err
@@ -66,6 +70,9 @@ func (m *Manager) checkCreate(ctx context.Context, p *Packages) ([]*Instance, er
 	if err != nil {
 		return nil, pf.stop(err)
 	}
+	if len(all) == 0 {
+		pf.add(errors.Join(m.d.misspelled...))
+	}
 	m.blueprint.keepZonesOf(all)
 	others := pf.checkResources(ctx, m.blueprint.foundation(ctx))
 	scale, err := m.firstScale(ctx, "", true)
@@ -83,7 +90,7 @@ func (m *Manager) firstKey(all []*Instance, dryRun bool) (clusterfiles.Credentia
 	return m.d.Local().drawFirstKey()
 }
 
-// Address returns the cluster's public address, or "" if there is none yet.
+// Address returns the cluster's address, or "" if there is none yet.
 func (m *Manager) Address(ctx context.Context) (string, error) {
 	f, err := m.blueprint.address(ctx).look(ctx)
 	if err != nil || f == nil {
@@ -133,7 +140,7 @@ func (m *Manager) populate(ctx context.Context, all []*Instance, r *release, fou
 	for _, zone := range m.d.Zones {
 		err = errors.Join(err, m.machines.join(ctx, zone, c.present))
 	}
-	return err
+	return cmp.Or(err, m.checkFirewall(ctx, c.present))
 }
 
 // present returns the instances that run, or will.

@@ -21,16 +21,20 @@ var obsolete = map[string]string{
 	"ecs_docker_image_version": "ECS is installed from packages; see --packages",
 }
 
+// protectiveKeys are the keys whose misspelling stops the creation of a cluster, instead of causing a warning.
+var protectiveKeys = []string{"subnetwork", "internal", "allow_from", "gvisor"}
+
 // keys returns where the value of each key belongs.
 func (d *Deployment) keys() map[string]any {
 	p := &d.Public
 	return map[string]any{
 		"name": &d.Name, "project": &d.Project, "region": &d.Region, "zones": &d.Zones,
 		"number_of_nodes": &d.Nodes, "control_nodes": &d.ControlNodes,
-		"machine_type": &d.MachineType, "image": &d.Image, "spot": &d.Spot, "external_addresses": &d.ExternalAddresses,
+		"machine_type": &d.MachineType, "image": &d.Image, "spot": &d.Spot, "external_addresses": &d.externalAddresses,
+		"subnetwork": &d.Subnetwork, "internal": &d.Access.Internal, "allow_from": &d.Access.AllowFrom,
 		"disk_size_gb": (*gigabytes)(&d.DiskGB), "runtime": &d.Runtime, "artifact_registry": &d.ArtifactRegistry,
-		"egress_allow": &d.EgressAllow,
-		"api_domain":   &p.APIDomain, "api_cert": &p.APICert, "api_key": &p.APIKey,
+		"egress_allow": &d.EgressAllow, "egress_deny": &d.EgressDeny,
+		"api_domain": &p.APIDomain, "api_cert": &p.APICert, "api_key": &p.APIKey,
 		"docs_domain": &p.DocsDomain, "docs_cert": &p.DocsCert, "docs_key": &p.DocsKey,
 		"port_domain": &p.PortDomain, "port_cert": &p.PortCert, "port_key": &p.PortKey,
 		"api_credentials": &p.Credentials, "sf_api_token": &p.SignalFxToken, "sf_realm": &p.SignalFxRealm,
@@ -63,7 +67,9 @@ func (d *Deployment) decode(data []byte) error {
 		return errors.New(`want an object such as {"project": "my-project", "region": "europe-west1"}`)
 	}
 	r := &reader{warn: d.warn, text: plain}
-	return r.object(plain, 0, "", d.keys())
+	err = r.object(plain, 0, "", d.keys())
+	d.misspelled = r.misspelled
+	return err
 }
 
 // syntax returns the error with its line.
@@ -88,8 +94,9 @@ func lineAt(text []byte, offset int) int {
 
 // reader reads valid JSON and knows the lines of its keys.
 type reader struct {
-	warn func(format string, args ...any)
-	text []byte
+	warn       func(format string, args ...any)
+	text       []byte
+	misspelled []error // see Deployment.misspelled
 }
 
 // object reads an object that begins at the given offset of the file. Keys of other
@@ -136,6 +143,9 @@ func (r *reader) value(key string, value json.RawMessage, line int, within strin
 		r.unknown(key, within, line, keys)
 		return nil
 	}
+	if key == "allow_from" && string(value) == `""` { // an unset variable of a template must not open the cluster
+		value = []byte("[]")
+	}
 	if string(value) == "null" || string(value) == `""` {
 		return nil
 	}
@@ -151,6 +161,9 @@ func (r *reader) unknown(key, within string, line int, keys map[string]any) {
 	hint := ""
 	if meant := text.Similar(strings.ToLower(key), slices.Sorted(maps.Keys(keys))); meant != "" {
 		hint = fmt.Sprintf("; did you mean %s?", meant)
+		if slices.Contains(protectiveKeys, meant) {
+			r.misspelled = append(r.misspelled, fmt.Errorf("the key %s in line %d is unknown, and would leave the cluster less protected%s", key, line, hint))
+		}
 	}
 	r.warn("line %d: the unknown key %s%s is ignored%s", line, within, key, hint)
 }
@@ -177,6 +190,9 @@ func assign(target any, value json.RawMessage) error {
 			return fmt.Errorf("%q: want true or false", text)
 		}
 		*target = yes
+	case **bool:
+		*target = new(bool)
+		return assign(*target, value)
 	case *int:
 		return number(target, text)
 	case **int:

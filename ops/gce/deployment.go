@@ -30,18 +30,23 @@ type Deployment struct {
 	Image        string // of the machines' disks: an image or an image family
 	Spot         bool   // machines without a control node are Spot machines
 	Runtime      string // the agents' setting; empty: see runtimeFor
-	// ExternalAddresses gives each machine a public address. Otherwise they share those of Cloud NAT.
+	Subnetwork   string // an existing subnet; empty: ECS creates a network
+	subnet       subnet
+	Access       Access
+	// ExternalAddresses gives each machine a public address. Otherwise they share those of a NAT.
 	ExternalAddresses bool
+	externalAddresses *bool  // as the file has it
 	newestImage       string // the name and id of the image that Image stands for now; see catalog.checkImage
 	gpus              bool   // the machine type has accelerators; see offer.complete
 	// ArtifactRegistry names the repositories that the agents read with the machines' accounts.
 	ArtifactRegistry []string
 	repositories     []gce.Repository // the same, parsed
-	// EgressAllow is the agents' setting: the private networks that tasks may reach.
-	EgressAllow []string
+	// EgressAllow and EgressDeny are the agents' settings: private networks that tasks may reach, and others that they may not.
+	EgressAllow, EgressDeny []string
 
-	Public   Public
-	Warnings []string // about the file, for people
+	Public     Public
+	Warnings   []string // about the file, for people
+	misspelled []error  // unknown keys that resemble one of protectiveKeys
 }
 
 // Public is how the cluster serves its callers.
@@ -95,7 +100,7 @@ func Read(path string) (*Deployment, error) {
 // Parse parses the content of a deployment.json. Paths in it are relative to the folder
 // of path.
 func Parse(text []byte, path string) (*Deployment, error) {
-	d := &Deployment{Path: path, ExternalAddresses: true}
+	d := &Deployment{Path: path}
 	if err := d.decode(text); err != nil {
 		return nil, err
 	}
@@ -131,11 +136,13 @@ func (d *Deployment) complete() error {
 	if d.Region == "" && len(d.Zones) > 0 {
 		d.Region = regionOf(d.Zones[0])
 	}
+	d.ExternalAddresses = *cmp.Or(d.externalAddresses, new(!d.Access.Internal))
+	network := errors.Join(d.completeSubnet(), d.Access.complete())
 	var err error
 	if d.repositories, err = gce.ParseRepositories(d.ArtifactRegistry); err != nil {
 		err = fmt.Errorf("artifact_registry: %w", err)
 	}
-	return errors.Join(d.checkNames(), d.checkPlace(), d.checkNumbers(), d.Public.completePortDomain(), err)
+	return errors.Join(d.checkNames(), d.checkPlace(), d.checkNumbers(), d.Public.completePortDomain(), network, err)
 }
 
 var (
@@ -277,5 +284,9 @@ func Here(ctx context.Context) (*Deployment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Deployment{Name: name, Project: self.Project, Region: regionOf(self.Zone)}, nil
+	d := &Deployment{Name: name, Project: self.Project, Region: regionOf(self.Zone)}
+	if d.Subnetwork, err = gce.Attribute(ctx, attributeSubnet); err != nil {
+		return nil, err
+	}
+	return d, d.completeSubnet()
 }

@@ -2,7 +2,7 @@ package gce
 
 import (
 	"fmt"
-	"net/netip"
+	"slices"
 
 	"ecs/internal/netguard"
 )
@@ -14,12 +14,20 @@ func (d *Deployment) checkEgress() error {
 	if d.EgressAllow != nil && len(d.EgressAllow) == 0 {
 		d.EgressAllow = []string{netguard.None}
 	}
-	policy, err := netguard.ParsePolicy(d.EgressAllow, nil, nil)
-	subnet := netip.MustParsePrefix(subnetRange)
+	policy, err := netguard.ParsePolicy(d.EgressAllow, d.EgressDeny, nil)
+	subnet := d.subnet.prefix
 	for _, n := range policy.Allow {
 		if n.Overlaps(subnet) && !n.IsSingleIP() {
 			return fmt.Errorf("egress_allow %s would open the cluster's own subnet %s to tasks: name networks outside of it, or single addresses", n, subnet)
 		}
 	}
 	return err
+}
+
+// egressDeny returns the networks that the agents must close besides the private ones. A company's subnet may have any range.
+func (d *Deployment) egressDeny() []string {
+	if netguard.IsPrivate(d.subnet.prefix) {
+		return d.EgressDeny
+	}
+	return append(slices.Clone(d.EgressDeny), d.subnet.prefix.String())
 }

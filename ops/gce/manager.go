@@ -11,6 +11,8 @@ import (
 type Manager struct {
 	// Anew lets Create make an empty cluster although a lost one has backups.
 	Anew bool
+	// KeepData has Remove keep the bucket with the results and the backups, from which the cluster can be restored.
+	KeepData bool
 
 	d         *Deployment
 	project   *project
@@ -63,6 +65,7 @@ func (m *Manager) Inspect(ctx context.Context) (all []Status, err error) {
 	if err != nil {
 		return nil, err
 	}
+	all = m.inspectNetwork(ctx, instances)
 	m.blueprint.keepZonesOf(instances)
 	resources, err := m.blueprint.all(ctx)
 	if err != nil {

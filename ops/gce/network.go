@@ -6,26 +6,11 @@ import (
 	"google.golang.org/api/compute/v1"
 )
 
-// Ports of the instances.
-var (
-	publicPorts = []string{"80", "443"}
-	healthPorts = []string{"8080"}
-	// Between nodes: calls, Raft, output; gossip of control nodes and of agents.
-	nodePorts   = []string{"443", "7448-7450"}
-	gossipPorts = []string{"7946-7947"}
-)
-
-// probeRanges are the addresses from which Google checks the health of backends of
-// passthrough load balancers:
-// https://cloud.google.com/load-balancing/docs/health-checks#fw-netlb
-var probeRanges = []string{"35.191.0.0/16", "130.211.0.0/22", "209.85.152.0/22", "209.85.204.0/22"}
-
-// subnetRange has addresses for 4,091 machines. Docker's own networks are elsewhere.
-const subnetRange = "10.240.0.0/20"
-
-// network returns the cluster's network, with firewall rules that admit callers, health
-// checks and the other nodes, and nobody to SSH.
+// network returns the network and the subnet that ECS creates: nothing if deployment.json names a subnet.
 func (bp *blueprint) network(ctx context.Context) []*resource {
+	if bp.d.subnet.given {
+		return nil
+	}
 	d, project := bp.d, bp.d.Project
 	networks, subnetworks := bp.project.Compute.Networks, bp.project.Compute.Subnetworks
 	network := &compute.Network{Name: d.Prefix(), Description: d.mark(), AutoCreateSubnetworks: false,
@@ -34,9 +19,6 @@ func (bp *blueprint) network(ctx context.Context) []*resource {
 		ForceSendFields: []string{"AutoCreateSubnetworks"}}
 	subnet := &compute.Subnetwork{Name: d.named(d.Region), Description: d.mark(), Network: d.global("networks", network.Name),
 		IpCidrRange: subnetRange, PrivateIpGoogleAccess: true}
-	tcp := func(ports []string) *compute.FirewallAllowed {
-		return &compute.FirewallAllowed{IPProtocol: "tcp", Ports: ports}
-	}
 	return []*resource{
 		computeResource(bp.project, "network", network.Name, network, calls[compute.Network]{
 			get:    networks.Get(project, network.Name).Context(ctx),
@@ -53,32 +35,13 @@ func (bp *blueprint) network(ctx context.Context) []*resource {
 			},
 			state: func(s *compute.Subnetwork) string { return s.IpCidrRange },
 		}),
-		bp.firewall(ctx, &compute.Firewall{Name: d.named("public"), SourceRanges: []string{"0.0.0.0/0"},
-			TargetTags: []string{d.named(roleControl)}, Allowed: []*compute.FirewallAllowed{tcp(publicPorts)}}),
-		bp.firewall(ctx, &compute.Firewall{Name: d.named("health"), SourceRanges: probeRanges,
-			TargetTags: []string{d.named(roleControl)}, Allowed: []*compute.FirewallAllowed{tcp(healthPorts)}}),
-		bp.firewall(ctx, &compute.Firewall{Name: d.named("internal"), SourceTags: []string{d.Prefix()}, TargetTags: []string{d.Prefix()},
-			Allowed: []*compute.FirewallAllowed{tcp(nodePorts), tcp(gossipPorts), {IPProtocol: "udp", Ports: gossipPorts}, {IPProtocol: "icmp"}}}),
 	}
 }
 
-func (bp *blueprint) firewall(ctx context.Context, want *compute.Firewall) *resource {
-	project, firewalls := bp.d.Project, bp.project.Compute.Firewalls
-	want.Description, want.Direction = bp.d.mark(), "INGRESS"
-	want.Network = bp.d.global("networks", bp.d.Prefix())
-	return computeResource(bp.project, "firewall rule", want.Name, want, calls[compute.Firewall]{
-		get:    firewalls.Get(project, want.Name).Context(ctx),
-		insert: func(id string) changer { return firewalls.Insert(project, want).RequestId(id).Context(ctx) },
-		delete: func(id string) changer { return firewalls.Delete(project, want.Name).RequestId(id).Context(ctx) },
-		patch: func(id string, _ *compute.Firewall) changer {
-			return firewalls.Patch(project, want.Name, want).RequestId(id).Context(ctx)
-		},
-	})
-}
-
 // nat returns what machines need to reach the Internet: nothing if they have external addresses.
+// The owner of a given subnet has chosen its way to the Internet.
 func (bp *blueprint) nat(ctx context.Context) []*resource {
-	if bp.d.ExternalAddresses {
+	if bp.d.ExternalAddresses || bp.d.subnet.given {
 		return nil
 	}
 	return []*resource{bp.router(ctx)}

@@ -14,9 +14,10 @@ import (
 // what is certain: if it can't read a policy or does not know a quota, the command goes ahead,
 // and Google's own refusal has the remedy.
 type preflight struct {
-	project *project
-	catalog *catalog
-	d       *Deployment
+	project   *project
+	catalog   *catalog
+	blueprint *blueprint
+	d         *Deployment
 
 	found obstacles
 	needs []string // the permissions that the changes need in the project
@@ -41,7 +42,7 @@ func (all obstacles) Error() string {
 func (all obstacles) Unwrap() []error { return all }
 
 func (m *Manager) preflight() *preflight {
-	return &preflight{project: m.project, catalog: m.catalog, d: m.d}
+	return &preflight{project: m.project, catalog: m.catalog, blueprint: m.blueprint, d: m.d}
 }
 
 // add notes the obstacles in an error, which may be nil. Of the refusals that have the same
@@ -75,8 +76,8 @@ func (pf *preflight) result(ctx context.Context) error {
 	return pf.found
 }
 
-// checkDeployment checks the files, zones, machine type, image and repositories that deployment.json
-// names. It returns an error only if the project can't be reached.
+// checkDeployment checks the files, zones, machine type, image, repositories and subnet that deployment.json
+// names. It returns an error only if the project can't be reached or the subnet can't be used.
 func (pf *preflight) checkDeployment(ctx context.Context, p *Packages) error {
 	known := len(pf.d.Warnings)
 	_, err := pf.d.PublicFiles("")
@@ -97,6 +98,9 @@ func (pf *preflight) checkDeployment(ctx context.Context, p *Packages) error {
 	pf.d.Zones = slices.DeleteFunc(slices.Clone(pf.d.Zones), func(zone string) bool { return !slices.Contains(o.region, zone) })
 	pf.add(pf.catalog.checkImage(ctx, o.machineType))
 	pf.checkRepositories(ctx)
+	if err := pf.checkNetwork(ctx); err != nil {
+		return pf.stop(err)
+	}
 	return nil
 }
 

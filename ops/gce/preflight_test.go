@@ -70,13 +70,21 @@ func TestObstaclesAreFoundBeforeAnythingIsCreated(t *testing.T) {
 	}
 }
 
+func setRegion(t *testing.T, d *Deployment, region string) {
+	t.Helper()
+	d.Region = region
+	if err := d.completeSubnet(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestZonesAreThoseWithTheMachineType(t *testing.T) {
 	for machineType, want := range map[string][]string{
 		"t2a-standard-2": {"us-central1-a", "us-central1-b", "us-central1-f"},
 		"e2-standard-2":  {"us-central1-a", "us-central1-b", "us-central1-c"},
 	} {
 		c, d := newCloud(t, gcefake.Config{}), deployment(t, `, "machine_type": "`+machineType+`"`)
-		d.Region = "us-central1"
+		setRegion(t, d, "us-central1")
 		c.create(d)
 		var zones []string
 		for _, i := range c.Instances() {
@@ -91,7 +99,8 @@ func TestZonesAreThoseWithTheMachineType(t *testing.T) {
 		}
 	}
 	c, d := newCloud(t, gcefake.Config{}), deployment(t, `, "machine_type": "t2a-standard-2"`)
-	d.Region, d.Zones = "us-central1", []string{"us-central1-a", "us-central1-b", "us-central1-c"}
+	setRegion(t, d, "us-central1")
+	d.Zones = []string{"us-central1-a", "us-central1-b", "us-central1-c"}
 	_, err := c.manager(d).Create(t.Context(), packages(t, "1.0"), false)
 	wantError(t, err, "us-central1-c has no machine type t2a-standard-2", "us-central1-f")
 }
@@ -99,7 +108,7 @@ func TestZonesAreThoseWithTheMachineType(t *testing.T) {
 // us-central1-c has no machines of the new type, but an old control node that still gets requests.
 func TestTheLoadBalancerKeepsAZoneUntilItsControlNodeIsReplaced(t *testing.T) {
 	c, d := newCloud(t, gcefake.Config{}), deployment(t, "")
-	d.Region = "us-central1"
+	setRegion(t, d, "us-central1")
 	c.create(d)
 	d.MachineType, d.Image = "t2a-standard-2", defaultImage+"-arm64"
 	c.create(d)
@@ -117,7 +126,7 @@ func TestTheLoadBalancerKeepsAZoneUntilItsControlNodeIsReplaced(t *testing.T) {
 
 func TestAnUpgradeMovesNewAgentsToTheZonesOfTheirMachineType(t *testing.T) {
 	c, d := newCloud(t, gcefake.Config{}), deployment(t, "")
-	d.Region = "us-central1"
+	setRegion(t, d, "us-central1")
 	c.create(d)
 	d.MachineType, d.Image = "t2a-standard-2", defaultImage+"-arm64"
 	m := c.manager(d)

@@ -47,6 +47,10 @@ func (p *project) remedy(f *Fault) string {
 		return p.withoutAddresses()
 	case f.byPolicy():
 		return "A policy of your organization forbids this. Its administrator can make an exception at https://console.cloud.google.com/iam-admin/orgpolicies?project=" + project
+	case p.d.subnet.shared && strings.Contains(f.Reason, "'compute.subnetworks."):
+		return askOwner(subnetCommand(p.d.subnet, "add", p.sender()))
+	case f.has("IP_SPACE_EXHAUSTED", "IP_SPACE_EXHAUSTED_WITH_DETAILS"):
+		return "The subnet has no free address. Use fewer machines, or have its owner enlarge it with `gcloud compute networks subnets expand-ip-range`"
 	case f.has("quotaExceeded", "QUOTA_EXCEEDED", "limitExceeded"):
 		return p.howToGetQuota(submatch(quotaMetric, f.Reason))
 	case f.has("ZONE_RESOURCE_POOL_EXHAUSTED", "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS", "stockout"):
@@ -78,12 +82,16 @@ func (p *project) howToGrant(role string) string {
 	if p.d.Path == "" && role == "roles/compute.admin" { // that role would let the Scaler delete any instance
 		return "`ecsctl dep upgrade` restores the roles of " + p.d.account(roleControl) + ". If it has them, look for a deny policy of IAM"
 	}
-	who := "user:YOU"
-	if p.d.Path == "" { // this is the Scaler, which has no deployment.json
-		who = member(p.d.account(roleControl))
-	}
 	// gcloud needs --condition once the policy has any condition.
-	return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member %s --role %s --condition None", p.d.Project, who, role)
+	return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member %s --role %s --condition None", p.d.Project, p.sender(), role)
+}
+
+// sender returns who sends the requests, as a member of a policy.
+func (p *project) sender() string {
+	if p.d.Path == "" { // this is the Scaler, which has no deployment.json
+		return member(p.d.account(roleControl))
+	}
+	return "user:YOU"
 }
 
 func (p *project) howToGetQuota(metric string) string {
@@ -103,7 +111,7 @@ const (
 )
 
 func (p *project) withoutAddresses() string {
-	return fmt.Sprintf("Set %s in %s, so that the machines reach the Internet through Cloud NAT. In a cluster that exists, `ecsctl dep upgrade` applies the setting", noAddresses, p.file())
+	return fmt.Sprintf("Set %s in %s, so that the machines reach the Internet through a NAT. In a cluster that exists, `ecsctl dep upgrade` applies the setting", noAddresses, p.file())
 }
 
 // file names deployment.json in messages. The Scaler does not know its path.

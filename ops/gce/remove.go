@@ -2,9 +2,13 @@ package gce
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"ecs/internal/backupfile"
 )
 
 // Remove deletes everything that Create made, the last things first, and also what an
@@ -17,8 +21,21 @@ func (m *Manager) Remove(ctx context.Context, dryRun bool) error {
 	if err != nil {
 		return err
 	}
+	if m.KeepData {
+		if err := m.checkBackup(ctx); err != nil {
+			return err
+		}
+	}
+	farewell, err := sharedVPC{m}.farewell(ctx, !dryRun)
+	if err != nil {
+		return err
+	}
 	m.d.Zones = zones
-	m.d.ExternalAddresses = false // and it may have asked for Cloud NAT
+	// It may also have asked for a network and Cloud NAT. Only resources with the cluster's mark are removed.
+	m.d.ExternalAddresses, m.d.Subnetwork = false, ""
+	if err := m.d.completeSubnet(); err != nil {
+		return err
+	}
 	// The instances go first, so that nothing writes into a bucket while it is emptied.
 	if err := m.machines.removeInstances(ctx, dryRun); err != nil {
 		return err
@@ -28,11 +45,39 @@ func (m *Manager) Remove(ctx context.Context, dryRun bool) error {
 		return err
 	}
 	for _, r := range slices.Backward(all) {
+		if m.KeepData && r.name == m.d.resultsBucket() {
+			continue
+		}
 		if err := m.project.discard(ctx, r, dryRun); err != nil {
 			return err
 		}
 	}
+	if farewell != "" {
+		m.project.say("%s", farewell)
+	}
 	return nil
+}
+
+// checkBackup returns an error if the cluster could not be restored from its bucket.
+func (m *Manager) checkBackup(ctx context.Context) error {
+	newest, err := m.newestBackup(ctx)
+	if err != nil {
+		return err
+	}
+	if newest.IsZero() {
+		return fmt.Errorf("nothing was removed, because gs://%s has no backup: run `ecsctl cluster backup now` first", m.d.resultsBucket())
+	}
+	m.project.say("the bucket %s stays; its newest backup is from %s", m.d.resultsBucket(), newest.UTC().Format(time.RFC3339))
+	return nil
+}
+
+// newestBackup returns the time of the newest backup in the cluster's bucket, or zero if there is none.
+func (m *Manager) newestBackup(ctx context.Context) (time.Time, error) {
+	backups, err := backupfile.Find(ctx, m.results())
+	if err != nil || len(backups) == 0 {
+		return time.Time{}, err
+	}
+	return slices.MaxFunc(backups, func(a, b backupfile.Entry) int { return a.Time.Compare(b.Time) }).Time, nil
 }
 
 // removeInstances deletes the control instances first: one of them would replace agents.

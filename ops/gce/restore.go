@@ -260,12 +260,11 @@ func (m *Manager) checkFounding(ctx context.Context, all []*Instance) error {
 	if m.Anew {
 		return nil
 	}
-	backups, err := backupfile.Find(ctx, m.results())
-	if err != nil || len(backups) == 0 {
+	newest, err := m.newestBackup(ctx)
+	if err != nil || newest.IsZero() {
 		return err
 	}
-	newest := slices.MaxFunc(backups, func(a, b backupfile.Entry) int { return a.Time.Compare(b.Time) })
 	return fmt.Errorf("nothing was changed, because no control node of the cluster %s runs, and gs://%s has a backup from %s. "+
 		"If the machines are only stopped, start them. Otherwise bring the cluster back with `ecsctl dep restore %s`, or add --new for an empty cluster",
-		m.d.Name, m.d.resultsBucket(), newest.Time.UTC().Format(time.RFC3339), m.d.Path)
+		m.d.Name, m.d.resultsBucket(), newest.UTC().Format(time.RFC3339), m.d.Path)
 }

@@ -64,9 +64,14 @@ const (
 // or with "" if that has none, and with whether that can add an agent.
 func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, failure string, canGrow bool) error) error {
 	defer s.moves.wait()
+	hasSubnet := !s.project.d.subnet.shared
 	for {
 		pause := stepEvery
 		err := s.Step(ctx)
+		if err == nil && s.leads && !hasSubnet {
+			err = s.store.confirmSubnet(ctx)
+			hasSubnet = err == nil
+		}
 		if err == nil || s.leads {
 			err = errors.Join(err, s.share(ctx, scalerErrorOf(err), report))
 		}

@@ -39,7 +39,7 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 		Tags: &compute.Tags{Items: []string{d.Prefix(), d.named(of.role)}},
 		Disks: []*compute.AttachedDisk{{Boot: true, AutoDelete: true, InitializeParams: &compute.AttachedDiskInitializeParams{
 			SourceImage: d.Image, DiskSizeGb: int64(d.DiskGB), DiskType: diskType(d.MachineType), Labels: d.labels()}}},
-		NetworkInterfaces:      []*compute.NetworkInterface{{Subnetwork: d.regional("subnetworks", d.named(d.Region))}},
+		NetworkInterfaces:      []*compute.NetworkInterface{{Subnetwork: d.subnet.path()}},
 		ServiceAccounts:        []*compute.ServiceAccount{{Email: d.account(of.role), Scopes: []string{compute.CloudPlatformScope}}},
 		ShieldedInstanceConfig: &compute.ShieldedInstanceConfig{EnableSecureBoot: true, EnableVtpm: true, EnableIntegrityMonitoring: true},
 		Scheduling:             d.scheduling(of.role),
@@ -62,6 +62,12 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	}
 	if len(d.EgressAllow) > 0 {
 		attributes["ecs-egress-allow"] = strings.Join(d.EgressAllow, ",")
+	}
+	if denied := d.egressDeny(); len(denied) > 0 {
+		attributes["ecs-egress-deny"] = strings.Join(denied, ",")
+	}
+	if d.subnet.given {
+		attributes[attributeSubnet] = d.subnet.path()
 	}
 	var prefixes []string
 	for _, r := range d.repositories {

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -19,6 +20,12 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	}
 	for _, r := range m.blueprint.adjustable(ctx) {
 		if err := m.project.ensure(ctx, r, dryRun); err != nil {
+			return err
+		}
+	}
+	if !dryRun || m.d.subnet.shared { // otherwise the rules are not yet as they would be
+		all, err := m.Instances(ctx)
+		if err = cmp.Or(err, m.checkFirewall(ctx, all)); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,8 @@ func depCreate(e *cli.Env) *cobra.Command {
 			"a bucket for the results of tasks, and a load balancer with a static address in front of the control\n" +
 			"nodes. Run the command again to create whatever is missing, such as a control node whose machine\n" +
 			"was lost.\n\n" +
+			"In a company's project, give FILE the keys subnetwork, internal or allow_from. For a Shared VPC, the\n" +
+			"command prints what the network's owner has to do, and stops. Run it again afterwards.\n\n" +
 			"The cluster backs itself up every hour. The key for that is saved beside FILE, and `ecsctl dep restore`\n" +
 			"needs it if all control nodes are lost.\n\n" +
 			"For browsers to open the ports of sandboxes, give FILE the keys port_domain, port_cert and port_key:\n" +
@@ -82,6 +84,9 @@ func checkDeployment(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.
 		return err
 	}
 	if err := finish(ctx, client); err != nil {
+		return err
+	}
+	if err := m.AwaitSubnet(ctx); err != nil {
 		return err
 	}
 	key, secret, err := depKey(e, d)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -228,38 +227,6 @@ func packagesFlag(c *cobra.Command) *string {
 
 func dryRunFlag(c *cobra.Command) *bool {
 	return c.Flags().Bool("dry-run", false, "only check for obstacles and print what would be done")
-}
-
-func depRemove(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "remove FILE", Aliases: []string{"rm", "del", "delete"}, Short: "Delete a cluster with everything that was created for it", Args: cli.ExactlyOne(deploymentFile),
-		Long: "Delete a cluster with all its machines, its tasks, the bucket with their results, its images and\n" +
-			"its backups, and everything else that `ecsctl dep create` has made in the project. The command asks\n" +
-			"for the cluster's name first, unless --yes is given. It keeps the file with the key for backups.",
-		Example: "  ecsctl dep remove cluster.yaml"}
-	yes, dryRun := c.Flags().Bool("yes", false, "don't ask"), c.Flags().Bool("dry-run", false, "only print what would be done")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		d, m, err := deployment(c.Context(), e, args[0])
-		if err != nil {
-			return err
-		}
-		if !*yes && !*dryRun {
-			warning := fmt.Sprintf("This deletes the cluster %s in the project %s with all its tasks, results, images and backups, so it cannot be restored.", d.Name, d.Project)
-			if err := confirm(e, d, warning, "deleted"); err != nil {
-				return err
-			}
-		}
-		if err := m.Remove(c.Context(), *dryRun); err != nil || *dryRun {
-			return err
-		}
-		if err := d.Local().Forget(); err != nil {
-			return err
-		}
-		if _, missing := os.Stat(d.Local().BackupKeyFile); missing == nil {
-			e.Progress("kept " + d.Local().BackupKeyFile + ": delete it unless you have backups elsewhere that need it")
-		}
-		return e.Done(fmt.Sprintf("the cluster %s is removed, and its backups with it", d.Name))
-	}
-	return c
 }
 
 // confirm prints a warning and asks for the cluster's name. done is the action as a participle, such as deleted.

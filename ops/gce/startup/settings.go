@@ -52,10 +52,14 @@ func (in *instance) nodeSettings(daemon string) map[string]any {
 func (in *instance) writeAgent() (changed bool, err error) {
 	settings := in.nodeSettings("agent")
 	settings["gossip_addr"] = ":7947" // a control node on the same machine uses 7946
+	denied := strings.FieldsFunc(in.denied, func(r rune) bool { return r == ',' })
 	if in.allowed != "" {
 		settings["egress_allow"] = strings.Split(in.allowed, ",") // this closes all other private networks
 	} else {
-		settings["egress_deny"] = privateNetworks
+		denied = append(denied, privateNetworks...)
+	}
+	if len(denied) > 0 {
+		settings["egress_deny"] = denied
 	}
 	diskGB := gce.DefaultDiskGB
 	if in.diskGB != "" {
