@@ -62,6 +62,8 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("the quota " + access.FieldDisk)
 	} else if logVersion < state.LogVersionHosts && usesHosts(&key.Ceilings) {
 		return state.ErrLogVersionPending("the quota " + access.FieldHosts)
+	} else if logVersion < state.LogVersionIsolation && key.Ceilings.NeedsGVisor() {
+		return state.ErrLogVersionPending("the quota " + access.FieldIsolation)
 	}
 	if k.cfg.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
 		if key.Role == access.Read {
@@ -103,6 +105,8 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 		return state.ErrLogVersionPending("the quota " + access.FieldDisk)
 	} else if logVersion < state.LogVersionHosts && (slices.Contains(fields, access.FieldHosts) || usesHosts(&key.Ceilings)) {
 		return state.ErrLogVersionPending("the quota " + access.FieldHosts)
+	} else if logVersion < state.LogVersionIsolation && slices.Contains(fields, access.FieldIsolation) {
+		return state.ErrLogVersionPending("the quota " + access.FieldIsolation)
 	}
 	if slices.Contains(fields, access.FieldExpiry) && k.cfg.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
 		return state.ErrLogVersionPending("a key that expires")

@@ -26,7 +26,7 @@ func (acceptingWriter) Change(context.Context, state.Command, string) error { re
 
 // A control node of an earlier release would drop the ceiling, or refuse to change it.
 func TestNewerCeilingsWaitForTheirLogVersions(t *testing.T) {
-	for logVersion := uint32(state.LogVersionObjectStore - 1); logVersion <= state.LogVersionHosts; logVersion++ {
+	for logVersion := uint32(state.LogVersionObjectStore - 1); logVersion <= state.LogVersionIsolation; logVersion++ {
 		store := state.NewStore(state.Limits{})
 		entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{state.ToWire(state.UseLogVersion{LogVersion: logVersion}, time.Now())}})
 		if err == nil {
@@ -42,6 +42,7 @@ func TestNewerCeilingsWaitForTheirLogVersions(t *testing.T) {
 			created, changed access.Ceilings
 		}{
 			{state.LogVersionObjectStore, access.FieldResult, access.Ceilings{Result: 1 << 20}, access.Ceilings{}},
+			{state.LogVersionIsolation, access.FieldIsolation, access.Ceilings{Isolation: "gvisor"}, access.Ceilings{}},
 			{state.LogVersionHosts, access.FieldHosts, access.Ceilings{Hosts: []string{}}, access.Ceilings{}},
 			{state.LogVersionHosts, access.FieldNetworks, access.Ceilings{Networks: []string{"hosts"}}, access.Ceilings{Networks: []string{"hosts"}}},
 		} {

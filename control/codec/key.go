@@ -111,6 +111,7 @@ func keyFields(o *strictjson.Fields) KeyRequest {
 		Stored:   o.Size(access.FieldStored, 0, maxStored),
 		Disk:     o.Size(access.FieldDisk, 0, maxMemory),
 		Networks: names(o, access.FieldNetworks), Hosts: hostsCeiling(o), Registries: names(o, access.FieldRegistries),
+		Isolation: strictjson.Choice(o, access.FieldIsolation, api.IsolationGVisor),
 	}
 	c := &k.Ceilings
 	if c.Memory > 0 && c.Memory < task.MinMemory {
@@ -160,7 +161,8 @@ func renderCeilings(c *access.Ceilings) *api.Ceilings {
 	}
 	return &api.Ceilings{MaxRunning: c.Running, MaxCPU: api.CPU(c.MilliCPU), MaxMemory: api.Size(c.Memory), MaxRun: api.Duration(c.Run),
 		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), MaxDisk: api.Size(c.Disk),
-		Networks: c.Networks, Hosts: c.Hosts, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
+		Networks: c.Networks, Hosts: c.Hosts, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight,
+		Isolation: c.Isolation}
 }
 
 // keyLimit reads one limit of a key. Absent means the default, 0 means no limit.

@@ -17,16 +17,15 @@ import (
 
 // Limits of API v2.
 const (
-	minMilliCPU     = 1
-	minLimitCPU     = 10      // the engine accepts no limit below 0.01 cores
-	maxMilliCPU     = 1 << 20 // about a thousand cores; whether a node has that many is checked later
-	maxMemory       = math.MaxInt64 / 4
-	minReservation  = 1 << 20 // of memory; a smaller number has probably lost its unit
-	minShm          = 4 << 10 // a page
-	minDisk         = 1 << 20 // a program that writes nothing needs some files of the engine too
-	minGVisorMemory = 64 << 20
-	minResult       = 1 << 10 // the size of a tar without files
-	maxExitCode     = 255
+	minMilliCPU    = 1
+	minLimitCPU    = 10      // the engine accepts no limit below 0.01 cores
+	maxMilliCPU    = 1 << 20 // about a thousand cores; whether a node has that many is checked later
+	maxMemory      = math.MaxInt64 / 4
+	minReservation = 1 << 20 // of memory; a smaller number has probably lost its unit
+	minShm         = 4 << 10 // a page
+	minDisk        = 1 << 20 // a program that writes nothing needs some files of the engine too
+	minResult      = 1 << 10 // the size of a tar without files
+	maxExitCode    = 255
 )
 
 // Request is the parsed body of a request that submits a task.
@@ -40,6 +39,8 @@ type Request struct {
 	MaxInline   int64          // how many bytes of each output stream the answer may contain
 	// DefaultSaveEvery replaces Spec.SaveEvery if the cluster can save running sandboxes. It is 0 if the caller has chosen a value.
 	DefaultSaveEvery time.Duration
+	// DeclinesGVisor says that the body names the default isolation, which Spec cannot tell from naming none.
+	DeclinesGVisor bool
 	// Canonical returns equal bytes for equivalent bodies. It is a function because only
 	// requests with an idempotency key need the result.
 	Canonical func() []byte
@@ -156,8 +157,11 @@ func parseProgram(o *strictjson.Fields, r *Request) {
 	s.Ulimits = ulimits(o.Faults, o.At("ulimits"), o.Texts("ulimits"))
 	parsePrivileges(o, s)
 	parseNetwork(o, s)
-	if strictjson.Choice(o, "isolation", api.IsolationDefault, api.IsolationGVisor) == api.IsolationGVisor {
+	switch strictjson.Choice(o, "isolation", api.IsolationDefault, api.IsolationGVisor) {
+	case api.IsolationGVisor:
 		s.Isolation = task.IsolationGVisor
+	case api.IsolationDefault:
+		r.DeclinesGVisor = true
 	}
 	if text := o.Text("stop_signal"); text != "" {
 		signal, ok := signals.Parse(text)
@@ -211,8 +215,8 @@ func parseResources(o *strictjson.Fields, s *task.Spec) {
 	r.Shm = n.Size("shm", minShm, maxMemory)
 	r.Disk = n.Size("disk", minDisk, maxMemory)
 	n.Done()
-	if m := s.Resources.Memory; s.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
-		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(minGVisorMemory))
+	if m := s.Resources.Memory; s.Isolation == task.IsolationGVisor && m != 0 && m < task.MinGVisorMemory {
+		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(task.MinGVisorMemory))
 	}
 }
 

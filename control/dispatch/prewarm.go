@@ -30,6 +30,10 @@ func (s *session) prewarmRequests() (requests []*ecsv1.Wish) {
 		if sn.Images().Resolve(w.Owner, &w.Spec) != nil || !runsImage(sn.Node(s.node), w.Spec.Stored) {
 			continue
 		}
+		w.Spec = state.Isolated(w.Spec, sn.CeilingsOf(w.Owner))
+		if n := sn.Node(s.node); w.Spec.Isolation != "" && (n == nil || n.Attributes[task.AttributeGVisor] != "true") {
+			continue
+		}
 		m := state.FromPrewarm(w)
 		m.ImageKey, m.Login = string(sn.Images().Key(w.Owner, w.Spec.Stored.Digest)), s.withLogin(sn, nil, w.Owner, w.Spec.Image)
 		requests = append(requests, m)

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -105,6 +106,25 @@ func TestWarmCapacityAgreesWithTheShares(t *testing.T) {
 		if got := CapacityFor(sn).Fits; got != want {
 			t.Errorf("%d nodes: got capacity for %d, want %d", nodes, got, want)
 		}
+	}
+}
+
+func TestWarmContainersFollowTheCeilingOnIsolation(t *testing.T) {
+	key := access.Key{ID: "ann", Role: access.Operate, Hash: "h", Ceilings: access.Ceilings{Isolation: "gvisor"}}
+	sn := recorded(t, []state.Command{
+		state.UseLogVersion{LogVersion: state.LogVersionIsolation},
+		state.Register{Node: task.Node{ID: "plain"}},
+		state.Register{Node: task.Node{ID: "runsc", Attributes: map[string]string{task.AttributeGVisor: "true"}}},
+		state.Prewarm{Owner: "ann", Spec: task.Spec{Image: "a"}, Count: 2},
+		state.PutKey{Key: key},
+	})
+	s := session{cfg: &Config{Snapshot: func() *state.Snapshot { return sn }}, lead: new(leadership), node: "plain"}
+	if got := s.prewarmRequests(); len(got) != 0 {
+		t.Errorf("without gVisor: got %v, want none", got)
+	}
+	s.node = "runsc"
+	if got := s.prewarmRequests(); len(got) != 1 || got[0].GetSpec().GetIsolation() != "gvisor" {
+		t.Errorf("with gVisor: got %v, want a request for gVisor", got)
 	}
 }
 

@@ -32,8 +32,8 @@ type Submission struct {
 	Arrived       time.Time
 	// Waiting says that the caller waits for the task, which changes the default queue timeout.
 	Waiting bool
-	// Preset says that the protocol, and not the caller, has chosen the resources and capabilities. Values above the
-	// owner's ceilings are then lowered instead of refused, and the network defaults to the most permissive one allowed.
+	// Preset says that the protocol, and not the caller, has chosen the resources, capabilities and isolation. These
+	// are then fitted to the owner's ceilings, and the network defaults to the most permissive one allowed.
 	Preset bool
 	// SmallFiles says that the client can fetch at most task.MaxOutputsBytes of files, so
 	// max_outputs defaults to that size.
@@ -225,6 +225,9 @@ func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submissio
 func (a *Admission) specify(t *task.Task, s *Submission) error {
 	sn, policy := a.State.Snapshot(), a.Policy()
 	ceilings := sn.CeilingsOf(t.Owner)
+	if ceilings.NeedsGVisor() && (s.Preset || !s.DeclinesGVisor) { // permit refuses a caller who has declined
+		s.Spec.Isolation = task.IsolationGVisor
+	}
 	if s.Retry.Of == nil {
 		fitDefaults(&s.Spec, s.Preset, *cmp.Or(ceilings, &access.Ceilings{}))
 		if s.Preset && s.Spec.AllowSetuid {

@@ -213,6 +213,13 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
 	case access.FieldDisk:
 		return fault("/resources/disk", "max-disk", "a task of %s may write at most %s, so its limit must be that or less", who, api.Size(c.Disk))
+	case access.FieldIsolation:
+		const quota = "the quota isolation runs all tasks of %s in gVisor"
+		if s.Isolation != task.IsolationGVisor {
+			return fault("/isolation", "isolation", quota+", so ask for gvisor or leave the isolation out", who)
+		}
+		return fault("/resources/memory", "isolation", quota+", which needs at least %s of memory, not %s",
+			who, api.Size(task.MinGVisorMemory), api.Size(s.Resources.Memory))
 	case access.FieldResult:
 		most, flag := c.LargestResult(), "max-result"
 		if most != c.Result {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/codec"
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/control/store/secrets"
 	"ecs/internal/task"
@@ -38,6 +39,11 @@ func (a *Admission) PermitAgain(t *task.Task) error {
 	policy, ceilings := a.Policy(), a.State.Snapshot().CeilingsOf(t.Owner)
 	again := *t
 	again.Spec, again.Repository = state.WithinCeilings(t.Spec, ceilings), policy.Registries.RepositoryOf(t.Spec.Image)
+	if again.Spec.Isolation != t.Spec.Isolation { // a sandbox never leaves gVisor, so it must be able to run there
+		if ok, because := place.Possible(a.State.Snapshot(), &again); !ok {
+			return &task.Error{Code: task.CodeForbidden, Message: because}
+		}
+	}
 	faults := forbiddenFaults(policy.Registries, ceilings, &again)
 	for i, f := range faults {
 		switch f.Pointer {

@@ -9,6 +9,7 @@ import (
 // for that, a task without sudo is better than a refusal that the caller can do nothing about.
 func SetuidWorks(sn *state.Snapshot, s *task.Spec, owner string) bool {
 	probe := task.Task{Spec: task.Spec{AllowSetuid: true, Isolation: s.Isolation}}
+	probe.Spec = state.Isolated(probe.Spec, sn.CeilingsOf(owner))
 	if !s.HasSetuidCaps() || sn.FitTask(&probe) != nil {
 		return false
 	}
@@ -21,5 +22,5 @@ func SetuidWorks(sn *state.Snapshot, s *task.Spec, owner string) bool {
 			hasNodes = true
 		}
 	}
-	return !hasNodes && s.Isolation == "" // a new node will have it, but gVisor lacks it by default
+	return !hasNodes && probe.Spec.Isolation == "" // a new node will have it, but gVisor lacks it by default
 }

@@ -112,3 +112,11 @@ func (h headroom) take(sn *state.Snapshot, t *task.Task) bool {
 	h[t.Owner] = plus(held, t)
 	return true
 }
+
+// explainIsolation ends a sentence about the nodes for a task that may never have asked for gVisor.
+func explainIsolation(sn *state.Snapshot, t *task.Task) string {
+	if !sn.CeilingsOf(t.Owner).NeedsGVisor() {
+		return ""
+	}
+	return "; the quota isolation runs all tasks of " + access.OwnerText(t.Owner) + " in gVisor"
+}

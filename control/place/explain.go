@@ -35,7 +35,7 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if because != "" {
 		return because, sn.Position(t)
 	}
-	return tallyNodes(sn, h, t).sentence(&t.Spec), sn.Position(t)
+	return tallyNodes(sn, h, t).sentence(&t.Spec) + explainIsolation(sn, t), sn.Position(t)
 }
 
 // backoff describes how the last attempt ended and when the next one may start: "attempt
@@ -83,7 +83,7 @@ func Possible(sn *state.Snapshot, t *task.Task) (ok bool, because string) {
 	if found.nodes == 0 {
 		return true, ""
 	}
-	return false, found.sentence(&t.Spec)
+	return false, found.sentence(&t.Spec) + explainIsolation(sn, t)
 }
 
 // obstacle is why a node can't run a task; empty if it can.

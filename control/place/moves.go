@@ -30,7 +30,9 @@ func WithoutRoom(sn *state.Snapshot, node task.NodeID) (ids []task.ID) {
 	})
 	c := newCluster(sn, Hints{Avoid: map[task.NodeID]bool{node: true}}, new(int))
 	for _, t := range all {
-		if to := c.choose(asSaved(t, sn.Node(node)), func(n *task.Node) bool { return !n.SetAsideFor(t) }); to != nil && !beyondCeiling(sn, t) {
+		saved := asSaved(t, sn.Node(node))
+		saved.Spec = state.Isolated(saved.Spec, sn.CeilingsOf(t.Owner))
+		if to := c.choose(saved, func(n *task.Node) bool { return !n.SetAsideFor(t) }); to != nil && !beyondCeiling(sn, t) {
 			c.reserve(to, t.Spec.Resources)
 		} else {
 			ids = append(ids, t.ID)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -107,11 +108,12 @@ func (cmd PutKey) apply(c *change) Outcome {
 		}
 		k.Ceilings = mate.Ceilings
 	}
-	if err := refuseUnlimitedHosts(&k.Ceilings); err != nil {
+	if err := cmp.Or(refuseUnlimitedHosts(&k.Ceilings), c.refuseIsolation(&k.Ceilings)); err != nil {
 		return Outcome{Err: err}
 	}
 	k.CreatedAt, k.RevokedAt, k.RevokedBy = c.now, time.Time{}, ""
 	c.access.putKey(&k)
+	c.isolateWaiting(&k) // a team's tasks can outlast the records of all its keys
 	return Outcome{}
 }
 

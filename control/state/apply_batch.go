@@ -218,6 +218,7 @@ func (cmd StartItems) apply(c *change) Outcome {
 	for _, item := range cmd.Items {
 		b := c.batches.get(cmd.Batch)
 		t := b.taskOf(b.Started, item)
+		c.isolate(t)
 		queue := c.occupied(t.Owner)
 		if b.Startable() <= 0 || c.spare == 0 || c.task(t.ID) != nil || queue.refuseRetries(b.Quota) != nil || queue.refuseWaiting(t, b.Quota) != nil {
 			break

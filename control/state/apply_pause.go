@@ -186,7 +186,8 @@ func (cmd ResumeSandbox) apply(c *change) Outcome {
 }
 
 // WithinCeilings lowers the limits on time, disk and results of a sandbox that is resumed or forked. By default these are the
-// ceilings at the time of its submission, so it would otherwise be refused whenever one of those has been lowered. c may be nil.
+// ceilings at the time of its submission, so it would otherwise be refused whenever one of those has been lowered.
+// It also applies the ceiling on isolation. c may be nil.
 func WithinCeilings(s task.Spec, c *access.Ceilings) task.Spec {
 	if c == nil {
 		return s
@@ -203,5 +204,5 @@ func WithinCeilings(s task.Spec, c *access.Ceilings) task.Spec {
 			s.MaxOutputs = min(s.OutputsLimit(), most)
 		}
 	}
-	return s
+	return Isolated(s, c)
 }

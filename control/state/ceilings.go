@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"ecs/internal/access"
@@ -30,7 +31,7 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 			return refuse(task.CodeBadRequest, "a key has no field "+field+" that can be changed")
 		}
 	}
-	if err := refuseUnlimitedHosts(&next.Ceilings); err != nil {
+	if err := cmp.Or(refuseUnlimitedHosts(&next.Ceilings), c.refuseIsolation(&next.Ceilings)); err != nil {
 		return Outcome{Err: err}
 	}
 	if slices.Contains(cmd.Fields, access.FieldExpiry) {
@@ -39,6 +40,7 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 		}
 	}
 	c.access.putKey(&next)
+	c.isolateWaiting(&next)
 	if next.Team == "" {
 		return Outcome{}
 	}

@@ -219,6 +219,7 @@ func (c *change) list(t *task.Task) {
 
 // put replaces a task by its changed copy.
 func (c *change) put(old, t *task.Task) {
+	c.isolate(t)
 	c.countStored(t.Owner, StoredBytes(t)-StoredBytes(old))
 	c.indexSpooled(old, t)
 	if a, b := old.Live(), t.Live(); a != nil && b != nil && a.Node == b.Node {

@@ -33,6 +33,8 @@ func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	forbid(access.FieldNetworks, !InNetworks(c, s.Network) || len(t.Webhook) > 0 && !MayUseWebhooks(c))
 	forbid(access.FieldHosts, c.Hosts != nil && s.Network == task.NetworkEgress || ForbiddenHost(c, s.AllowHosts) != "")
 	forbid(access.FieldCapabilities, ForbiddenCapability(c, s) != "")
+	suitsGVisor := s.Isolation == task.IsolationGVisor && s.Resources.Memory >= task.MinGVisorMemory
+	forbid(access.FieldIsolation, c.NeedsGVisor() && !suitsGVisor)
 	return ceilings
 }
 

@@ -100,6 +100,7 @@ func writeReplay(t *testing.T, name string) string {
 	addCatchUps(m.w)
 	addKeyLifetimes(m.w)
 	addRevokedLinks(m.w, m.w.submit("linked", func(t *task.Task) { t.Owner = "linker" }).ID)
+	addIsolation(m.w)
 	addHeldItems(m.w) // last, because other steps cancel all tasks
 	var log bytes.Buffer
 	for _, e := range m.w.log {

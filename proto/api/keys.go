@@ -52,6 +52,7 @@ type Ceilings struct {
 	Hosts        []string `json:"hosts,omitzero"`      // that tasks and webhooks may reach, as in TaskRequest.AllowHosts; empty: none
 	Registries   []string `json:"registries,omitzero"` // HOST[:PORT][/PATH] of images
 	Capabilities []string `json:"capabilities,omitzero"`
+	Isolation    string   `json:"isolation,omitzero"` // IsolationGVisor runs every task in gVisor
 	// Weight is the part in the fair order: a key with 2 gets twice as much as one with 1, the default.
 	Weight int `json:"weight,omitzero"`
 }

@@ -5313,6 +5313,7 @@ components:
         hosts: &hosts {type: array, maxItems: 1000, items: {type: string}, description: 'All the hosts that tasks and webhooks may reach, written as in `allow_hosts` but without `!`. An empty list allows no host. If this quota is set, tasks with the network `egress` are refused.'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'The registries, as HOST[:PORT][/PATH], whose images a task may run. An image name without a registry refers to the default registry.'}
         capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'The Linux capabilities that a task may add. An empty list allows none.'}
+        isolation: &key_isolation {enum: [gvisor], description: 'Every task runs in gVisor, and a task that asks for the isolation `default` is refused with 403.'}
         weight: &weight {type: integer, minimum: 0, maximum: 1000, description: 'The key''s share of the capacity while the cluster is full. A key with weight 2 gets twice as much as a key with weight 1. The default is 1.'}
     KeyChange:
       description: The fields mean the same as in a `KeyRequest`.
@@ -5335,6 +5336,7 @@ components:
         hosts: {type: [array, 'null'], maxItems: 1000, items: {type: string}, description: 'All the hosts that tasks and webhooks may reach. An empty list allows no host, and `null` removes the limit.'}
         registries: {type: [array, 'null'], items: {type: string}, description: 'The registries, as HOST[:PORT][/PATH], whose images a task may run. With `null`, the key has no limit of its own'}
         capabilities: {type: [array, 'null'], items: {type: string}, description: 'The Linux capabilities that a task may add. An empty list allows none, and `null` allows all that the cluster allows.'}
+        isolation: {enum: [gvisor, null], description: 'With `gvisor`, every container from now on starts in gVisor, also for tasks that were accepted earlier. Running tasks continue. `null` lets each task choose.'}
         weight: {type: [integer, 'null'], description: 'The key''s share of the capacity while the cluster is full. A key with weight 2 gets twice as much as a key with weight 1. `null` restores the default of 1.'}
     Role:
       description: 'The role decides what an API key may do. A key with the role `read` sees the tasks, output, batches, schedules and usage of its team, and changes nothing. A key with `run` runs and sees its own tasks. A key with `operate` also sees and cancels all tasks, and sees and drains nodes. A key with `admin` also manages keys and the cluster. A key with `backup` can only save the cluster''s replicated state.'
@@ -5363,6 +5365,7 @@ components:
         hosts: *hosts
         registries: *registries
         capabilities: *capabilities
+        isolation: *key_isolation
         weight: *weight
         created_at: {type: string, format: date-time, description: 'When the cluster stored the key'}
         created_by: {type: string, description: 'The API key that created this key'}

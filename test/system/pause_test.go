@@ -33,6 +33,24 @@ func TestPausedSandboxes(t *testing.T) {
 	t.Run("during writes", c.pausesDuringWrites)
 	t.Run("lost answers", c.lostAnswersRunNothingTwice)
 	t.Run("failures", c.failedPausesLeaveItRunning)
+	if inGVisor() {
+		t.Run("quota", c.quotaMovesWorkIntoGVisor)
+	}
+}
+
+// quotaMovesWorkIntoGVisor sets the quota on isolation while an ordinary sandbox runs.
+func (c *cluster) quotaMovesWorkIntoGVisor(t *testing.T) {
+	team := c.as(t, api.KeyRequest{Team: "isolated"})
+	b := team.openBox(t, api.TaskRequest{Isolation: api.IsolationDefault, Resources: api.Resources{Memory: 32 << 20}})
+	c.wantSaid(t, 0, []string{"keys", "update", "team:isolated", "--isolation", "gvisor"}, "running tasks continue")
+	if got := b.sh(t, "echo kept >/file; dmesg 2>&1; true"); strings.Contains(got, "gVisor") {
+		t.Fatalf("the sandbox is in gVisor from the start: %s", got)
+	}
+	b.pause(t)
+	b.resume(t)
+	b.sh(t, "grep kept /file && dmesg | grep gVisor")
+	team.wantSaid(t, 0, []string{"run", harness.Busybox, "dmesg"}, "Starting gVisor")
+	team.wantSaid(t, 125, []string{"run", "--isolation", "default", harness.Busybox, "dmesg"}, "the quota isolation")
 }
 
 func (b box) pause(t *testing.T) {

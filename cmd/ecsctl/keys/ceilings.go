@@ -74,6 +74,8 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 		}
 		return listed(text)
 	})
+	k.flag(flags, "isolation", access.FieldIsolation,
+		"`KIND` of container for all tasks: gvisor; any: each task chooses", isolation)
 	k.flag(flags, "weight", "weight", "`N` times the share of other keys while tasks wait (default 1)", count)
 	return k
 }
@@ -222,6 +224,7 @@ func ceilingText(c *api.Ceilings) string {
 	}
 	add("registries", list(c.Registries), c.Registries != nil)
 	add("capabilities", list(c.Capabilities), c.Capabilities != nil)
+	add("isolation", c.Isolation, c.Isolation != "")
 	add("weight", strconv.Itoa(c.Weight), c.Weight > 0)
 	return strings.Join(parts, " ")
 }

@@ -62,6 +62,7 @@ func keysCreate(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return nil, fmt.Errorf("create a key: %w", byKeyFlags(err))
 		}
+		warnOfNoGVisor(ctx, e, client, k)
 		return k, nil
 	}, func(k *api.Key) error {
 		fmt.Fprintf(e.Stdout, "%s:%s\n", k.ID, k.Secret)

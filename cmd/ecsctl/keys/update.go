@@ -24,6 +24,7 @@ func keysUpdate(e *cli.Env) *cobra.Command {
 		Example: "  ecsctl keys update crawler --max-running 20 --max-cpus 8 --max-memory 16GiB --max-run 1h\n" +
 			"  ecsctl keys update team:ci --networks none --registries 127.0.0.1:5000 --capabilities none --weight 2\n" +
 			"  ecsctl keys update agent --hosts 'packages.example.com,*.example.org,github.com:22'\n" +
+			"  ecsctl keys update team:agents --isolation gvisor\n" +
 			"  ecsctl keys update crawler --max-running none --registries any --rate default\n" +
 			"  ecsctl keys update crawler --expires 90d"}
 	change := ceilingFlags(c.Flags())
@@ -53,6 +54,10 @@ func keysUpdate(e *cli.Env) *cobra.Command {
 		}
 		if k, err = client.UpdateKey(ctx, k.ID, api.KeyChange(change)); err != nil {
 			return nil, fmt.Errorf("change key %s: %w", args[0], byKeyFlags(err))
+		}
+		if _, given := change[access.FieldIsolation]; given {
+			sayIsolation(e, k)
+			warnOfNoGVisor(ctx, e, client, k)
 		}
 		return k, nil
 	}, func(k *api.Key) error { return showKey(e, k) })

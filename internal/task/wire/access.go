@@ -56,7 +56,8 @@ func fromCeilings(c *access.Ceilings) *ecsv1.Ceilings {
 		return &ecsv1.Names{Names: list}
 	}
 	return &ecsv1.Ceilings{Running: int64(c.Running), MilliCpu: c.MilliCPU, Memory: c.Memory, Run: int64(c.Run), Result: c.Result, Stored: c.Stored, Disk: c.Disk, Weight: int64(c.Weight),
-		Networks: names(c.Networks), Hosts: names(c.Hosts), Registries: names(c.Registries), Capabilities: names(c.Capabilities)}
+		Networks: names(c.Networks), Hosts: names(c.Hosts), Registries: names(c.Registries), Capabilities: names(c.Capabilities),
+		Isolation: c.Isolation}
 }
 
 func toCeilings(m *ecsv1.Ceilings) access.Ceilings {
@@ -67,7 +68,8 @@ func toCeilings(m *ecsv1.Ceilings) access.Ceilings {
 		return append([]string{}, list.GetNames()...)
 	}
 	return access.Ceilings{Running: int(m.GetRunning()), MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), Run: time.Duration(m.GetRun()), Result: m.GetResult(), Stored: m.GetStored(), Disk: m.GetDisk(), Weight: int(m.GetWeight()),
-		Networks: names(m.GetNetworks()), Hosts: names(m.GetHosts()), Registries: names(m.GetRegistries()), Capabilities: names(m.GetCapabilities())}
+		Networks: names(m.GetNetworks()), Hosts: names(m.GetHosts()), Registries: names(m.GetRegistries()), Capabilities: names(m.GetCapabilities()),
+		Isolation: m.GetIsolation()}
 }
 
 // FromJoinToken returns the message of a join token.

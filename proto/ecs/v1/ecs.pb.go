@@ -9513,11 +9513,12 @@ type Ceilings struct {
 	Networks      *Names                 `protobuf:"bytes,5,opt,name=networks,proto3" json:"networks,omitempty"`
 	Registries    *Names                 `protobuf:"bytes,6,opt,name=registries,proto3" json:"registries,omitempty"`
 	Capabilities  *Names                 `protobuf:"bytes,7,opt,name=capabilities,proto3" json:"capabilities,omitempty"`
-	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"`  // in the fair order; 0 is 1
-	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"`  // since log version 7: bytes that a task keeps of each stream, and of its files
-	Stored        int64                  `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"` // since log version 8: bytes that all tasks and batches keep together
-	Hosts         *Names                 `protobuf:"bytes,11,opt,name=hosts,proto3" json:"hosts,omitempty"`    // since log version 8
-	Disk          int64                  `protobuf:"varint,12,opt,name=disk,proto3" json:"disk,omitempty"`     // since log version 9: bytes that one task may write
+	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"`       // in the fair order; 0 is 1
+	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"`       // since log version 7: bytes that a task keeps of each stream, and of its files
+	Stored        int64                  `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`      // since log version 8: bytes that all tasks and batches keep together
+	Hosts         *Names                 `protobuf:"bytes,11,opt,name=hosts,proto3" json:"hosts,omitempty"`         // since log version 8
+	Disk          int64                  `protobuf:"varint,12,opt,name=disk,proto3" json:"disk,omitempty"`          // since log version 9: bytes that one task may write
+	Isolation     string                 `protobuf:"bytes,13,opt,name=isolation,proto3" json:"isolation,omitempty"` // since log version 10: that all tasks get; empty: each task chooses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9634,6 +9635,13 @@ func (x *Ceilings) GetDisk() int64 {
 		return x.Disk
 	}
 	return 0
+}
+
+func (x *Ceilings) GetIsolation() string {
+	if x != nil {
+		return x.Isolation
+	}
+	return ""
 }
 
 // Names is a list that may be empty, unlike an absent one.
@@ -20062,7 +20070,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fformer_until\x18\xd0\x02 \x01(\x03R\vformerUntil\x12\x19\n" +
 	"\astopped\x18\xd1\x02 \x01(\bR\astopped\x12\x1c\n" +
 	"\tlast_used\x18\xd2\x02 \x01(\x03R\blastUsed\x12)\n" +
-	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\"\xf9\x02\n" +
+	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\"\x97\x03\n" +
 	"\bCeilings\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\x03R\arunning\x12\x1b\n" +
 	"\tmilli_cpu\x18\x02 \x01(\x03R\bmilliCpu\x12\x16\n" +
@@ -20078,7 +20086,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06stored\x18\n" +
 	" \x01(\x03R\x06stored\x12#\n" +
 	"\x05hosts\x18\v \x01(\v2\r.ecs.v1.NamesR\x05hosts\x12\x12\n" +
-	"\x04disk\x18\f \x01(\x03R\x04disk\"\x1d\n" +
+	"\x04disk\x18\f \x01(\x03R\x04disk\x12\x1c\n" +
+	"\tisolation\x18\r \x01(\tR\tisolation\"\x1d\n" +
 	"\x05Names\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\xae\x02\n" +
 	"\tJoinToken\x12\x12\n" +

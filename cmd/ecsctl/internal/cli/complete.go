@@ -30,6 +30,8 @@ func addCompletions(e *Env, c *cobra.Command) {
 		switch {
 		case f.Name == "role" && c.CommandPath() == "ecsctl keys create":
 			values = []string{api.RoleRead, api.RoleRun, "operate", "admin", "backup"}
+		case f.Name == "isolation" && c.Parent().Name() == "keys":
+			values = []string{api.IsolationGVisor, "any"}
 		case f.Name == "role":
 			values = []string{api.NodeControl, api.NodeAgent}
 		}

@@ -31,6 +31,8 @@ type Service struct {
 	Tar []byte
 	// List has the ids that GET tasks lists; nil: the task.
 	List []string
+	// Nodes is the answer of GET nodes.
+	Nodes []api.Node
 	// Program is the running program for attached clients.
 	Program *program
 
@@ -46,7 +48,7 @@ type Service struct {
 
 func NewService(t *testing.T) *Service {
 	t.Helper()
-	s := &Service{State: api.StatePending}
+	s := &Service{State: api.StatePending, Nodes: []api.Node{{ID: "node-id", Name: "node-name"}}}
 	s.Task = FinishedTask(api.OutcomeExited, 0)
 	s.Server = httptest.NewServer(s)
 	t.Cleanup(s.Close)
@@ -95,7 +97,9 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		json.NewEncoder(w).Encode(api.KeyList{Keys: []api.Key{{ID: "key", Name: "n\x1b", Role: "run", Quota: new(0), Rate: new(7)}}})
 	case "PATCH /v2/keys/key":
 		json.NewDecoder(r.Body).Decode(&s.Changed)
-		json.NewEncoder(w).Encode(api.Key{ID: "key", Role: "run", Ceilings: &api.Ceilings{MaxRunning: 20, Networks: []string{"none"}, Capabilities: []string{}}})
+		ceilings := api.Ceilings{MaxRunning: 20, Networks: []string{"none"}, Capabilities: []string{}}
+		ceilings.Isolation, _ = s.Changed["isolation"].(string)
+		json.NewEncoder(w).Encode(api.Key{ID: "key", Role: "run", Ceilings: &ceilings})
 	case "DELETE /v2/keys/key":
 		json.NewEncoder(w).Encode(api.Key{ID: "key", Role: "run"})
 	case "GET /v2/join/tokens":
@@ -103,7 +107,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "DELETE /v2/join/tokens/0123456789ab":
 		json.NewEncoder(w).Encode(api.Token{ID: "0123456789abcdef", Role: "agent", State: api.TokenWithdrawn})
 	case "GET /v2/nodes":
-		json.NewEncoder(w).Encode(api.NodeList{Nodes: []api.Node{{ID: "node-id", Name: "node-name"}}})
+		json.NewEncoder(w).Encode(api.NodeList{Nodes: s.Nodes})
 	case "POST /v2/images/warm":
 		var q api.WarmRequest
 		json.NewDecoder(r.Body).Decode(&q)
