@@ -109,7 +109,7 @@ func TestSharedSubnetNeedsTheGrantAndTheAttachment(t *testing.T) {
 	op, err := c.Instances.Insert(project, zone, sharedInstance("one")).Do()
 	done(t, c, op, err)
 	// Seen in github.com/terraform-google-modules/terraform-google-bastion-host/issues/5.
-	_, err = c.Firewalls.Insert(project, &compute.Firewall{Name: "rule", Network: hostNetwork, Allowed: protocols("icmp")}).Do()
+	err = s.AsNetworkOwner("gcloud compute firewall-rules create rule --project demo-project --allow icmp --network " + hostNetwork)
 	wantText(t, err, "Cross project referencing is not allowed")
 
 	email, _ := addAccount(t, url, "scaler")
@@ -266,7 +266,7 @@ func TestInternalBalancer(t *testing.T) {
 		wantText(t, err, want)
 	}
 	must(c.ForwardingRules.Insert(project, place, &good).Do())
-	if rule, err := c.ForwardingRules.Get(project, place, "rule").Do(); err != nil || rule.IPAddress != "10.8.0.2" {
+	if rule, err := c.ForwardingRules.Get(project, place, "rule").Do(); err != nil || rule.IPAddress != "10.8.0.5" {
 		t.Errorf("got %+v, %v", rule, err)
 	}
 	if !strings.Contains(s.NetworkState(), "addresses/private") {

@@ -22,7 +22,7 @@ func (s *Server) subnetIn(region, field string, url any) (*record, *apiError) {
 // drawInternal returns a free address of a subnet. If there is none, the request's operation fails:
 // https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-vm-creation#ip-space-exhausted
 func (s *Server) drawInternal(c *call, subnet *record) string {
-	address := s.freeInternal(subnet)
+	address := s.freeInternal(subnet, c.method.ID != "compute.instances.insert")
 	if address == "" {
 		c.refused = failf(http.StatusBadRequest, "IP_SPACE_EXHAUSTED", "IP space of '%s' is exhausted.", subnet.path)
 	}

@@ -2,7 +2,9 @@ package gce
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -221,13 +223,25 @@ func (s *Server) freeExternal() string {
 
 // freeInternal returns an address of a subnetwork that nothing has, or "". Google keeps the
 // first two and the last two: https://cloud.google.com/vpc/docs/subnets#unusable-ip-addresses-in-every-subnet
-func (s *Server) freeInternal(subnetwork *record) string {
+// Instances get the lowest and load balancers the highest, because real machines choose their own.
+func (s *Server) freeInternal(subnetwork *record, highest bool) string {
 	prefix := netip.MustParsePrefix(subnetwork.body["ipCidrRange"].(string))
+	first, last := prefix.Addr().Next().Next(), lastAddress(prefix).Prev().Prev()
+	step := netip.Addr.Next
+	if highest {
+		first, last, step = last, first, netip.Addr.Prev
+	}
 	taken := s.taken()
-	for address := prefix.Addr().Next().Next(); prefix.Contains(address.Next().Next()); address = address.Next() {
+	for address := first; address != step(last); address = step(address) {
 		if !slices.Contains(taken, address.String()) {
 			return address.String()
 		}
 	}
 	return ""
+}
+
+func lastAddress(prefix netip.Prefix) netip.Addr {
+	bytes := prefix.Addr().As4()
+	binary.BigEndian.PutUint32(bytes[:], binary.BigEndian.Uint32(bytes[:])|math.MaxUint32>>prefix.Bits())
+	return netip.AddrFrom4(bytes)
 }

@@ -25,9 +25,11 @@ import (
 	"ecs/test/harness/machine/container"
 )
 
-// The numbers of addresses in the network. Number 1 is the host's.
+// The numbers of addresses in the network. Number 1 is the host's, and the fake gives internal load
+// balancers those from 253 down.
 const (
-	firstInternal, lastInternal = 2, 199
+	firstInternal, lastInternal = 2, 189
+	firstHost, lastHost         = 190, 199
 	firstExternal, lastExternal = 200, 250
 )
 
@@ -60,6 +62,7 @@ type Cloud struct {
 	machines  map[string]*instance // by name
 	next      int                  // the number of the next internal address
 	balancers map[string]*balancer // by name of the forwarding rule
+	hosts     []net.Listener       // of AddHost
 }
 
 var _ gcefake.Machines = (*Cloud)(nil)
@@ -177,6 +180,9 @@ func (c *Cloud) Close() error {
 		if l != nil && c.servers == nil {
 			errs = append(errs, l.Close())
 		}
+	}
+	for _, l := range c.hosts {
+		errs = append(errs, l.Close())
 	}
 	c.serving.Wait()
 	if c.network != nil {
