@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -104,24 +105,6 @@ func (pf *preflight) checkDeployment(ctx context.Context, p *Packages) error {
 	return nil
 }
 
-// createPermissions are the permissions to create resources, by their kind. Whoever creates a
-// bucket may also set its policy.
-var createPermissions = map[string]string{
-	"service account":           "iam.serviceAccounts.create",
-	projectPermissions:          "resourcemanager.projects.setIamPolicy",
-	"permission to use account": "iam.serviceAccounts.setIamPolicy",
-	"bucket":                    "storage.buckets.create",
-	"network":                   "compute.networks.create",
-	"subnetwork":                "compute.subnetworks.create",
-	"firewall rule":             "compute.firewalls.create",
-	"router":                    "compute.routers.create",
-	"address":                   "compute.addresses.create",
-	"health check":              "compute.regionHealthChecks.create",
-	"instance group":            "compute.instanceGroups.create",
-	"backend service":           "compute.regionBackendServices.create",
-	"forwarding rule":           "compute.forwardingRules.create",
-}
-
 // checkResources checks that the resources can be made as wanted. It returns how much of the
 // quotas the missing ones need.
 func (pf *preflight) checkResources(ctx context.Context, all []*resource) amounts {
@@ -161,12 +144,13 @@ func (pf *preflight) checkPermissions(ctx context.Context) {
 		return
 	}
 	lacking, _ := pf.project.lacks(ctx, pf.needs...) // without an answer, nothing is certain
-	for _, role := range roles {
-		others := slices.DeleteFunc(slices.Clone(lacking), func(name string) bool { return strings.HasPrefix(name, role[0]) })
-		if ofRole := slices.DeleteFunc(lacking, func(name string) bool { return slices.Contains(others, name) }); len(ofRole) > 0 {
-			pf.add(&Fault{What: "permissions", Reason: "you lack " + strings.Join(ofRole, ", "), Remedy: pf.project.howToGrant(role[1])})
-		}
-		lacking = others
+	byRole := map[string][]string{}
+	for _, permission := range lacking {
+		role := pf.d.roleFor(permission)
+		byRole[role] = append(byRole[role], permission)
+	}
+	for _, role := range slices.Sorted(maps.Keys(byRole)) {
+		pf.add(&Fault{What: "permissions", Reason: "you lack " + strings.Join(byRole[role], ", "), Remedy: pf.project.howToGrant(role)})
 	}
 }
 

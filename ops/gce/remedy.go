@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 
 	"ecs/internal/lazy"
@@ -15,15 +14,6 @@ var (
 	// Google's messages name the permission: Required 'compute.networks.create' permission
 	// for 'projects/...'. Those of other services: Permission 'iam.serviceAccounts.create' denied.
 	permission = lazy.Regexp(`\b([a-z]+\.[a-zA-Z]+\.[a-zA-Z]+)\b`)
-	// roles pairs the prefix of a permission with a role that grants it. The first match counts.
-	roles = [][2]string{
-		{"iam.serviceAccounts.actAs", "roles/iam.serviceAccountUser"},
-		{"iam.", "roles/iam.serviceAccountAdmin"},
-		{"compute.", "roles/compute.admin"},
-		{"artifactregistry.", "roles/artifactregistry.admin"},
-		{"storage.", "roles/storage.admin"},
-		{"resourcemanager.", "roles/resourcemanager.projectIamAdmin"},
-	}
 	// disabledIn finds the project in the message "API has not been used in project 123 before".
 	disabledIn  = lazy.Regexp(`in project ([-a-z0-9.:]+) before`)
 	quotaMetric = lazy.Regexp(`Quota '(\w+)'`)
@@ -60,9 +50,9 @@ func (p *project) remedy(f *Fault) string {
 	case f.status == http.StatusUnauthorized:
 		return "Sign in again: " + signIn + ". If GOOGLE_APPLICATION_CREDENTIALS is set, replace the file that it names instead"
 	case f.status == http.StatusForbidden:
-		for _, role := range roles {
-			if slices.ContainsFunc(permission().FindAllString(f.Reason, -1), func(name string) bool { return strings.HasPrefix(name, role[0]) }) {
-				return p.howToGrant(role[1])
+		for _, name := range permission().FindAllString(f.Reason, -1) {
+			if role := p.d.roleFor(name); role != "" {
+				return p.howToGrant(role)
 			}
 		}
 		return fmt.Sprintf("Ask an owner of the project %s for the permission", project)
@@ -79,7 +69,7 @@ func submatch(pattern func() *regexp.Regexp, text string) string {
 }
 
 func (p *project) howToGrant(role string) string {
-	if p.d.Path == "" && role == "roles/compute.admin" { // that role would let the Scaler delete any instance
+	if p.d.Path == "" && strings.HasPrefix(role, "roles/compute.") { // such a role would let the Scaler change what is not its own
 		return "`ecsctl dep upgrade` restores the roles of " + p.d.account(roleControl) + ". If it has them, look for a deny policy of IAM"
 	}
 	// gcloud needs --condition once the policy has any condition.

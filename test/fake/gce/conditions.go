@@ -11,9 +11,13 @@ import (
 // maxOperators is how many logic operators a condition may have: https://cloud.google.com/iam/quotas
 const maxOperators = 12
 
-// nameTest matches the only test that the fake knows. Its groups are the prefix and the suffix of
+// nameTest matches a test of a resource's name. Its groups are the prefix and the suffix of
 // the template, the operator, and the text.
 var nameTest = regexp.MustCompile(`^resource\.name\.extract\("([^"{}]*)\{\w+\}([^"{}]*)"\) (==|!=) "([^"]*)"$`)
+
+// grantLimit matches the condition that limits the roles which a member may grant and revoke:
+// https://cloud.google.com/iam/docs/setting-limits-on-granting-roles
+var grantLimit = regexp.MustCompile(`^api\.getAttribute\('iam\.googleapis\.com/modifiedGrantsByRole', \[\]\)\.hasOnly\(\[([^\]]*)\]\)$`)
 
 // namedKinds are the collections whose names conditions can see. Networks and operations are not
 // among them: https://cloud.google.com/iam/docs/conditions-resource-attributes
@@ -29,20 +33,44 @@ func checkCondition(policy, binding map[string]any) *apiError {
 	if fmt.Sprint(policy["version"]) != "3" || condition["title"] == nil || strings.Count(text, "&&")+strings.Count(text, "||") > maxOperators {
 		return statusf(http.StatusBadRequest, "INVALID_ARGUMENT", "A condition needs a policy of version 3, a title, and at most %d logic operators.", maxOperators)
 	}
-	if _, known := evaluate(text, ""); !known {
+	if _, known := evaluate(text, ""); !known && !grantLimit.MatchString(text) {
 		return failf(http.StatusNotImplemented, "notImplemented", "The fake cannot evaluate the condition %s", text)
 	}
 	return nil
 }
 
-// applies reports whether a binding has no condition, or one that holds for the resource with a path.
-func applies(binding map[string]any, path string) bool {
+// applies reports whether a binding has no condition, or one that holds for a need.
+func applies(binding map[string]any, n need) bool {
 	condition, has := binding["condition"].(map[string]any)
 	if !has {
 		return true
 	}
-	holds, _ := evaluate(fmt.Sprint(condition["expression"]), path)
-	return holds && slices.ContainsFunc(namedKinds, func(kind string) bool { return strings.Contains(path, "/"+kind+"/") })
+	text := fmt.Sprint(condition["expression"])
+	if limit := grantLimit.FindStringSubmatch(text); limit != nil {
+		return !slices.ContainsFunc(n.modified, func(role string) bool { return !strings.Contains(limit[1], "'"+role+"'") })
+	}
+	holds, _ := evaluate(text, n.on)
+	return holds && slices.ContainsFunc(namedKinds, func(kind string) bool { return strings.Contains(n.on, "/"+kind+"/") })
+}
+
+// modifiedRoles returns the roles whose members or conditions differ between two policies.
+func modifiedRoles(old, next map[string]any) (modified []string) {
+	type grant struct{ role, member, condition string }
+	in := map[grant]int{} // a bit for each policy that has it
+	for i, policy := range []map[string]any{old, next} {
+		for _, binding := range objects(policy["bindings"]) {
+			members, _ := binding["members"].([]any)
+			for _, member := range members {
+				in[grant{fmt.Sprint(binding["role"]), fmt.Sprint(member), fmt.Sprint(binding["condition"])}] |= 1 << i
+			}
+		}
+	}
+	for g, policies := range in {
+		if policies != 0b11 {
+			modified = append(modified, g.role)
+		}
+	}
+	return modified
 }
 
 // evaluate knows comparisons that are joined by && and ||, without parentheses. It follows

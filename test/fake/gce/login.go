@@ -26,14 +26,25 @@ func refreshLogin(r *http.Request) func(http.ResponseWriter) {
 
 // checkQuotaProject refuses a request that is counted against another project, because the
 // APIs are enabled only in the fake's own. Google checks that for the quota project, and not
-// for the project that the request is about.
+// for the project that the request is about. The sender must also be allowed to use it:
+// https://cloud.google.com/docs/quotas/set-quota-project
 func (s *Server) checkQuotaProject(api string, c *call) *apiError {
 	project := c.Header.Get("X-Goog-User-Project")
-	if project == "" || project == s.config.Project {
+	if project == "" || project == s.config.Project && s.may(c.member, need{permission: "serviceusage.services.use"}) {
 		return nil
 	}
+	if project == s.config.Project {
+		fault := statusf(http.StatusForbidden, "PERMISSION_DENIED", "Caller does not have required permission to use project %s. "+
+			"Grant the caller the roles/serviceusage.serviceUsageConsumer role, or a custom role with the serviceusage.services.use permission.", project)
+		fault.Details = errorInfo("USER_PROJECT_DENIED", api, project)
+		return fault
+	}
 	fault := failf(http.StatusForbidden, "accessNotConfigured", "The %s API has not been used in project %s before or it is disabled.", api, project)
-	fault.Details = []any{map[string]any{"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": "SERVICE_DISABLED",
-		"domain": "googleapis.com", "metadata": map[string]any{"consumer": "projects/" + project, "service": api + ".googleapis.com"}}}
+	fault.Details = errorInfo("SERVICE_DISABLED", api, project)
 	return fault
+}
+
+func errorInfo(reason, api, project string) []any {
+	return []any{map[string]any{"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": reason,
+		"domain": "googleapis.com", "metadata": map[string]any{"consumer": "projects/" + project, "service": api + ".googleapis.com"}}}
 }

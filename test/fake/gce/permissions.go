@@ -3,34 +3,9 @@ package gce
 import (
 	"fmt"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 )
-
-// roles are the permissions of predefined roles, for the methods that the fake has:
-// https://cloud.google.com/iam/docs/roles-permissions
-var roles = map[string][]string{
-	"roles/owner":          {"*"},
-	"roles/compute.admin":  {"compute.*"},
-	"roles/compute.viewer": {"compute.*.get", "compute.*.list", "compute.images.getFromFamily", "compute.instances.getEffectiveFirewalls"},
-	"roles/compute.instanceAdmin.v1": {"compute.*.get", "compute.*.list", "compute.images.*", "compute.disks.*", "compute.instances.*",
-		"compute.instanceGroups.*", "compute.instanceTemplates.*", "compute.addresses.use", "compute.networks.use",
-		"compute.subnetworks.use", "compute.subnetworks.useExternalIp"},
-	"roles/compute.networkUser":       {"compute.networks.use", "compute.subnetworks.get", "compute.subnetworks.use", "compute.subnetworks.useExternalIp"},
-	"roles/compute.imageUser":         {"compute.images.get", "compute.images.getFromFamily", "compute.images.list", "compute.images.useReadOnly"},
-	"roles/iam.serviceAccountUser":    {"iam.serviceAccounts.actAs", "iam.serviceAccounts.get", "iam.serviceAccounts.list"},
-	"roles/artifactregistry.reader":   {"artifactregistry.repositories.get"},
-	"roles/storage.objectViewer":      {"storage.objects.get", "storage.objects.list"},
-	"roles/storage.objectCreator":     {"storage.objects.create"},
-	"roles/storage.objectAdmin":       {"storage.objects.*"},
-	"roles/storage.admin":             {"storage.*"},
-	"roles/storage.legacyBucketOwner": {"storage.buckets.*", "storage.objects.create", "storage.objects.delete", "storage.objects.list"},
-	// This one can read the bucket and list its objects, but not read them.
-	"roles/storage.legacyBucketReader": {"storage.buckets.get", "storage.objects.list"},
-	"roles/storage.legacyObjectOwner":  {"storage.objects.get", "storage.objects.update"},
-	"roles/storage.legacyObjectReader": {"storage.objects.get"},
-}
 
 // need is a permission that a request needs, and the resources whose IAM policies can give
 // it.
@@ -38,27 +13,12 @@ type need struct {
 	permission string
 	on         string
 	policies   []string
+	modified   []string // the roles whose bindings the request changes
 }
 
-// needOn returns the need of a permission on a resource of the Compute API.
+// needOn returns the need of a permission on a resource that has its own policy.
 func needOn(permission, path string) need {
 	return need{permission: permission, on: path, policies: []string{path}}
-}
-
-// firstBindings returns the bindings of a new project in which the operator has these roles.
-func firstBindings(operatorRoles []string) ([]any, error) {
-	bind := func(role, member string) any { return map[string]any{"role": role, "members": []any{member}} }
-	if operatorRoles == nil {
-		return []any{bind("roles/owner", Owner)}, nil
-	}
-	all := []any{bind("roles/owner", administrator)}
-	for _, role := range operatorRoles {
-		if roles[role] == nil {
-			return nil, fmt.Errorf("the fake does not know the role %q", role)
-		}
-		all = append(all, bind(role, Owner))
-	}
-	return all, nil
 }
 
 // Deny takes permissions from everybody, also from the project's owner: requests that need
@@ -106,10 +66,7 @@ func (s *Server) may(member string, n need) bool {
 	for _, resource := range append(n.policies, "projects/"+project) {
 		for _, binding := range objects(s.policies[resource]["bindings"]) {
 			members, _ := binding["members"].([]any)
-			if slices.Contains(members, any(member)) && applies(binding, n.on) && slices.ContainsFunc(roles[fmt.Sprint(binding["role"])], func(pattern string) bool {
-				matches, _ := path.Match(pattern, n.permission)
-				return matches
-			}) {
+			if slices.Contains(members, any(member)) && grants(fmt.Sprint(binding["role"]), n.permission) && applies(binding, n) {
 				return true
 			}
 		}
@@ -136,13 +93,18 @@ func (s *Server) needs(api string, c *call) []need {
 		account := "projects/" + s.config.Project + "/serviceAccounts/" + s.accountEmail(c.vars["serviceAccountsId"])
 		return []need{{permission: "iam." + kind + "." + verb, on: account, policies: []string{account}}}
 	}
+	project := "//cloudresourcemanager.googleapis.com/projects/" + s.config.Project
 	switch verb {
 	case "testIamPermissions":
 		return nil
+	case "setIamPolicy":
+		next, _ := c.body["policy"].(map[string]any)
+		return []need{{permission: "resourcemanager.projects.setIamPolicy", on: project,
+			modified: modifiedRoles(s.policy("projects/"+s.config.Project), next)}}
 	case "getEffectiveOrgPolicy":
 		return []need{{permission: "orgpolicy.policy.get"}}
 	}
-	return []need{{permission: "resourcemanager.projects." + verb, on: "//cloudresourcemanager.googleapis.com/projects/" + s.config.Project}}
+	return []need{{permission: "resourcemanager.projects." + verb, on: project}}
 }
 
 // permissionVerb returns the last part of the permission for a method.
@@ -160,51 +122,15 @@ func permissionVerb(verb string) string {
 	return verb
 }
 
-func (s *Server) computeNeeds(c *call, kind, verb string) []need {
-	if s.config.Project != c.vars["project"] && !s.company.isHost(c.path) || verb == "testIamPermissions" {
-		return nil // Everybody may read public images, and ask for their own permissions.
-	}
-	on := strings.TrimSuffix(c.path, "/"+verb)
-	if given, is := c.body["name"].(string); is && verb == "insert" {
-		on += "/" + given
-	}
-	permission := "compute." + kind + "." + permissionVerb(verb)
-	if verb != "insert" {
-		return []need{needOn(permission, on)}
-	}
-	if c.body["addressType"] == "INTERNAL" {
-		permission += "Internal"
-	}
-	all := []need{needOn(permission, on)}
-	body := c.body
-	if kind == "instances" {
-		all = append(all, needOn("compute.disks.create", strings.Replace(on, "/instances/", "/disks/", 1)),
-			needOn("compute.instances.setServiceAccount", on))
-	}
-	if url := c.query.Get("sourceInstanceTemplate"); url != "" {
-		all = append(all, needOn("compute.instanceTemplates.useReadOnly", s.reference(url)))
-		if template := s.resources[s.reference(url)]; template != nil && body["networkInterfaces"] == nil {
-			body = template.body
-		}
-	}
-	if properties, has := body["properties"].(map[string]any); has {
-		body = properties
-	}
-	for _, user := range append(interfaces(body), body) {
-		if subnet := s.reference(fmt.Sprint(user["subnetwork"])); subnet != "" {
-			all = append(all, needOn("compute.subnetworks.use", subnet))
-			if len(objects(user["accessConfigs"])) > 0 {
-				all = append(all, needOn("compute.subnetworks.useExternalIp", subnet))
-			}
-		}
-	}
-	return all
+// actAs returns the need of whoever gives a service account to an instance.
+func (s *Server) actAs(email string) need {
+	return needOn("iam.serviceAccounts.actAs", "projects/"+s.config.Project+"/serviceAccounts/"+email)
 }
 
 // checkActAs returns an error if the sender of a request may not use a service account for
 // an instance. The instance's operation has this error.
 func (s *Server) checkActAs(c *call, email string) *apiError {
-	if s.may(c.member, need{permission: "iam.serviceAccounts.actAs", policies: []string{"projects/" + s.config.Project + "/serviceAccounts/" + email}}) {
+	if s.may(c.member, s.actAs(email)) {
 		return nil
 	}
 	_, sender, _ := strings.Cut(c.member, ":")
