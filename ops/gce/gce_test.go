@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/api/option"
+
 	"ecs/internal/gce"
 	gcefake "ecs/test/fake/gce"
 )
@@ -23,6 +25,7 @@ type cloud struct {
 	*gcefake.Server
 	t       *testing.T
 	changed atomic.Pointer[context.CancelFunc] // called after each change
+	login   []option.ClientOption              // if it is nil, requests have no token
 
 	mu   sync.Mutex
 	said []string
@@ -79,6 +82,9 @@ func (c *cloud) interrupted(d *Deployment, command func(context.Context, *Manage
 func (c *cloud) manager(d *Deployment) *Manager {
 	c.t.Helper()
 	clients, err := NewClients(context.Background(), d.Project)
+	if c.login != nil {
+		clients, err = newClients(context.Background(), c.login...)
+	}
 	if err != nil {
 		c.t.Fatal(err)
 	}

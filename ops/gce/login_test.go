@@ -8,9 +8,27 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/api/option"
+
 	"ecs/internal/gce"
 	gcefake "ecs/test/fake/gce"
 )
+
+// userLogin returns the options of a user who has signed in to the fake with gcloud.
+func userLogin(t *testing.T, refreshToken string) []option.ClientOption {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "credentials.json")
+	text := fmt.Sprintf(`{"type": "authorized_user", "client_id": "i", "client_secret": "s", "refresh_token": %q, "quota_project_id": "last-years-project"}`, refreshToken)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", file)
+	options, err := login("demo-project", os.Getenv(gce.EndpointVariable)+"/token")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return options
+}
 
 func TestAUsersLogin(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -23,18 +41,8 @@ func TestAUsersLogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			newCloud(t, gcefake.Config{})
-			file := filepath.Join(t.TempDir(), "credentials.json")
-			text := fmt.Sprintf(`{"type": "authorized_user", "client_id": "i", "client_secret": "s", "refresh_token": %q, "quota_project_id": "last-years-project"}`, c.token)
-			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", file)
 			t.Setenv(quotaProjectVariable, c.chosenProject)
-			d := deployment(t, "")
-			options, err := login(d.Project, os.Getenv(gce.EndpointVariable)+"/token")
-			if err != nil {
-				t.Fatal(err)
-			}
+			d, options := deployment(t, ""), userLogin(t, c.token)
 			clients, err := newClients(t.Context(), options...)
 			if err != nil {
 				t.Fatal(err)

@@ -51,9 +51,15 @@ func (c *cloud) must(err error) {
 
 func newLostCluster(t *testing.T) *lostCluster {
 	t.Helper()
-	c := &lostCluster{cloud: roomyCloud(t), d: deployment(t, `, "number_of_nodes": 4, "runtime": "docker"`)}
-	c.create(c.d)
-	c.d.Runtime = "" // as with a cluster of an earlier release
+	c, d := roomyCloud(t), deployment(t, `, "number_of_nodes": 4, "runtime": "docker"`)
+	c.create(d)
+	d.Runtime = "" // as with a cluster of an earlier release
+	return loseCluster(c, d)
+}
+
+// loseCluster makes the backups of a cluster that exists, and deletes its control instances.
+func loseCluster(whole *cloud, d *Deployment) *lostCluster {
+	c := &lostCluster{cloud: whole, d: d}
 	c.m = c.manager(c.d)
 	first, err := c.d.Local().FirstKey()
 	c.must(err)

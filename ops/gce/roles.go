@@ -22,9 +22,13 @@ var operatorRoles = []struct{ role, prefixes string }{
 func (d *Deployment) roleFor(permission string) string {
 	for _, r := range operatorRoles {
 		for prefix := range strings.FieldsSeq(r.prefixes) {
-			if strings.HasPrefix(permission, prefix) {
-				return r.role
+			if !strings.HasPrefix(permission, prefix) {
+				continue
 			}
+			if r.role == networkAdmin && d.subnet.given { // only the load balancer is left to make
+				return "roles/compute.loadBalancerAdmin"
+			}
+			return r.role
 		}
 	}
 	return ""
@@ -42,6 +46,8 @@ var createPermissions = map[string]string{
 	"firewall rule":             "compute.firewalls.create",
 	"router":                    "compute.routers.create",
 	"address":                   "compute.addresses.create",
+	"internal address":          "compute.addresses.createInternal",
+	"internal forwarding rule":  "compute.forwardingRules.create",
 	"health check":              "compute.regionHealthChecks.create",
 	"instance group":            "compute.instanceGroups.create",
 	"backend service":           "compute.regionBackendServices.create",
