@@ -159,7 +159,11 @@ func (r *reader) unknown(key, within string, line int, keys map[string]any) {
 		return
 	}
 	hint := ""
-	if meant := text.Similar(strings.ToLower(key), slices.Sorted(maps.Keys(keys))); meant != "" {
+	meant := text.Similar(strings.ToLower(key), slices.Sorted(maps.Keys(keys)))
+	if within == "" && slices.Contains([]string{"subnet", "network", "vpc"}, key) {
+		meant = "subnetwork"
+	}
+	if meant != "" {
 		hint = fmt.Sprintf("; did you mean %s?", meant)
 		if slices.Contains(protectiveKeys, meant) {
 			r.misspelled = append(r.misspelled, fmt.Errorf("the key %s in line %d is unknown, and would leave the cluster less protected%s", key, line, hint))

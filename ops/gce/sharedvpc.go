@@ -130,7 +130,7 @@ func (m *Manager) AwaitSubnet(ctx context.Context) error {
 			return "", true, err
 		}
 		failed, err := m.store.scalerError(ctx)
-		if failed != nil && failed.Lasting && failed.String() != before.String() {
+		if failed != nil && failed.Lasting && (before == nil || !failed.Time.Equal(before.Time)) {
 			err = errors.New("the cluster runs, but its scaler cannot add machines: " + failed.Text + "\nThen run this command again")
 		}
 		return "waiting until the scaler has checked its access to the subnet", false, err
