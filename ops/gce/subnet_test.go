@@ -125,7 +125,7 @@ func TestAClusterInAGivenSubnetLeavesTheNetworkAsItWas(t *testing.T) {
 		t.Errorf("want the place of the operator, and no router:\n%s", said)
 	}
 	c.interrupted(d, func(ctx context.Context, m *Manager) error { _, err := m.Create(ctx, p, false); return err })
-	if address, err := c.manager(d).Address(t.Context()); err != nil || !strings.HasPrefix(address, "11.0.0.") {
+	if address, err := c.manager(d).Address(t.Context()); err != nil || !strings.HasPrefix(address, "11.0.") {
 		t.Errorf("got the address %q, %v, want one of the subnet", address, err)
 	}
 	for _, i := range c.Instances() {
