@@ -149,6 +149,11 @@ func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Endpo
 		} else if !errors.Is(err, errNotFormed) && !Partial(err) && ctx.Err() == nil {
 			return Endpoint{}, err
 		}
+		if all, _ := m.Instances(ctx); !formed(all) { // Endpoint handles an error of the list
+			if failed := m.setups.failures(ctx, all); len(failed) > 0 {
+				return Endpoint{}, m.d.giveUp(failed[0], "create")
+			}
+		}
 		if ctx.Err() == nil {
 			last = err
 		}

@@ -20,8 +20,7 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	if err != nil {
 		return "", err
 	}
-	founds := !slices.ContainsFunc(ofRole(present(all), roleControl), func(i *Instance) bool { return i.Founder || i.Authority != "" })
-	if founds {
+	if needsFounder(all) {
 		if err := m.checkFounding(ctx, all); err != nil {
 			return "", err
 		}
@@ -38,7 +37,14 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	if err != nil {
 		return "", err
 	}
-	return address, m.populate(ctx, all, r, founds, dryRun)
+	if all, err = m.removeFailed(ctx, all, r, dryRun); err != nil {
+		return "", err
+	}
+	return address, m.populate(ctx, all, r, needsFounder(all), dryRun)
+}
+
+func needsFounder(all []*Instance) bool {
+	return !slices.ContainsFunc(ofRole(present(all), roleControl), func(i *Instance) bool { return i.Founder || i.Authority != "" })
 }
 
 // provide makes everything that new instances need. It returns the cluster's address, and what to make them from.
@@ -75,7 +81,7 @@ func (m *Manager) checkCreate(ctx context.Context, p *Packages) ([]*Instance, er
 	}
 	m.blueprint.keepZonesOf(all)
 	others := pf.checkResources(ctx, m.blueprint.foundation(ctx))
-	scale, err := m.firstScale(ctx, "", true)
+	scale, err := m.firstScale(ctx, "", false, true)
 	pf.add(err)
 	controls, agents := m.d.missing(all, scale)
 	pf.checkChanges(ctx, []change{{m.d.hardware(roleControl), controls}, {m.d.hardware(roleAgent), agents}}, others)
@@ -103,11 +109,11 @@ func (m *Manager) Address(ctx context.Context) (string, error) {
 // the load balancer. With founds, the first of them makes a new cluster.
 func (m *Manager) populate(ctx context.Context, all []*Instance, r *release, founds, dryRun bool) error {
 	control, agent := r.control, r.agent
-	scale, err := m.firstScale(ctx, agent.Name, dryRun)
+	older := slices.DeleteFunc(slices.Clone(all), r.made)
+	scale, err := m.firstScale(ctx, agent.Name, len(older) == 0, dryRun)
 	if err != nil {
 		return err
 	}
-	older := slices.DeleteFunc(slices.Clone(all), r.made)
 	if len(older) > 0 {
 		m.project.say("%d of %d machines have other packages or settings than these, or an older image: `ecsctl dep upgrade %s` replaces them", len(older), len(all), m.d.Path)
 	}
@@ -158,8 +164,9 @@ func (d *Deployment) missing(all []*Instance, scale Scale) (controls, agents int
 }
 
 // firstScale returns the wanted number of agents. It is set when the cluster is created,
-// and from then on changed only by `ecsctl dep scale`.
-func (m *Manager) firstScale(ctx context.Context, template string, dryRun bool) (Scale, error) {
+// and from then on changed only by `ecsctl dep scale`. The template replaces an earlier one only if it is
+// the sole one, which means that no machine has another. Otherwise that is the job of an upgrade.
+func (m *Manager) firstScale(ctx context.Context, template string, sole, dryRun bool) (Scale, error) {
 	agents := m.d.Nodes - m.d.ControlNodes
 	first := Scale{Min: agents, Max: agents, Template: template, Zones: m.d.Zones}
 	if dryRun {
@@ -174,6 +181,9 @@ func (m *Manager) firstScale(ctx context.Context, template string, dryRun bool) 
 	case old != nil:
 		first = *old
 		first.Zones = m.d.Zones
+	}
+	if sole && first.Template != template {
+		first.Template, first.Rollout = template, nil
 	}
 	if dryRun {
 		return first, nil

@@ -37,6 +37,7 @@ func (d *Deployment) keys() map[string]any {
 		"api_domain": &p.APIDomain, "api_cert": &p.APICert, "api_key": &p.APIKey,
 		"docs_domain": &p.DocsDomain, "docs_cert": &p.DocsCert, "docs_key": &p.DocsKey,
 		"port_domain": &p.PortDomain, "port_cert": &p.PortCert, "port_key": &p.PortKey,
+		"gvisor": &d.Setup.GVisor, "setup_script": &d.Setup.Script,
 		"api_credentials": &p.Credentials, "sf_api_token": &p.SignalFxToken, "sf_realm": &p.SignalFxRealm,
 		"tls_versions": &p.TLSVersions, "tls_ciphers": &p.TLSCiphers,
 		"api_rate_limiting": map[string]any{"per_ip": p.PerAddress.keys(), "per_key": p.PerKey.keys()},

@@ -43,6 +43,7 @@ type Deployment struct {
 	repositories     []gce.Repository // the same, parsed
 	// EgressAllow and EgressDeny are the agents' settings: private networks that tasks may reach, and others that they may not.
 	EgressAllow, EgressDeny []string
+	Setup                   Setup
 
 	Public     Public
 	Warnings   []string // about the file, for people
@@ -113,7 +114,7 @@ func Parse(text []byte, path string) (*Deployment, error) {
 			*file = filepath.Join(filepath.Dir(path), *file)
 		}
 	}
-	if err := d.complete(); err != nil {
+	if err := errors.Join(d.Setup.locate(filepath.Dir(path)), d.complete()); err != nil {
 		return nil, err
 	}
 	return d, nil

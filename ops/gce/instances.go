@@ -17,18 +17,20 @@ import (
 
 // Instance is a machine of the cluster.
 type Instance struct {
-	Name, Zone string
-	Role       string // control | agent
-	Status     string // as in the Compute API: PROVISIONING, RUNNING, TERMINATED, ...
-	Template   string // hash of its template
-	Address    string // in the cluster's network
-	Founder    bool   // it makes the cluster
-	Authority  string // label of a control instance that has a certificate: the hash of the authority
-	Spot       bool
-	Leaving    bool // the Scaler chose it to be deleted
-	surplus    bool // it is leaving only because it was not needed, so it can be taken back
-	hardware   hardware
-	runtime    string // of its agent; empty if an earlier release has made it
+	Name, Zone     string
+	Role           string // control | agent
+	Status         string // as in the Compute API: PROVISIONING, RUNNING, TERMINATED, ...
+	Template       string // hash of its template
+	Address        string // in the cluster's network
+	Founder        bool   // it makes the cluster
+	Authority      string // label of a control instance that has a certificate: the hash of the authority
+	Spot           bool
+	Leaving        bool // the Scaler chose it to be deleted
+	surplus        bool // it is leaving only because it was not needed, so it can be taken back
+	hardware       hardware
+	runtime        string // of its agent; empty if an earlier release has made it
+	id             uint64
+	gvisor, script bool // the parts of its Setup
 }
 
 const (
@@ -47,6 +49,11 @@ const (
 func (i *Instance) ends() bool {
 	return slices.Contains([]string{"STOPPING", "PENDING_STOP", "STOPPED", "TERMINATED", "SUSPENDING", "SUSPENDED"}, i.Status)
 }
+
+func (i *Instance) hasSetup() bool { return i.gvisor || i.script }
+
+// of reports whether the instance was made from the template with that name.
+func (i *Instance) of(template string) bool { return strings.HasSuffix(template, "-"+i.Template) }
 
 // machines lists, creates and deletes the instances of the cluster.
 type machines struct {
@@ -88,7 +95,7 @@ func (ms *machines) list(ctx context.Context) (all []*Instance, err error) {
 }
 
 func instanceOf(i *compute.Instance) *Instance {
-	one := &Instance{Name: i.Name, Zone: last(i.Zone), Role: i.Labels[labelRole], Status: i.Status,
+	one := &Instance{Name: i.Name, Zone: last(i.Zone), Role: i.Labels[labelRole], Status: i.Status, id: i.Id,
 		Template: i.Labels[labelTemplate], Authority: i.Labels[labelAuthority], Leaving: i.Labels[labelLeaving] != ""}
 	if len(i.NetworkInterfaces) > 0 {
 		one.Address = i.NetworkInterfaces[0].NetworkIP
@@ -99,6 +106,10 @@ func instanceOf(i *compute.Instance) *Instance {
 			one.Founder = true
 		case item.Key == attributeRuntime && item.Value != nil:
 			one.runtime = *item.Value
+		case item.Key == attributeGVisor && item.Value != nil:
+			one.gvisor = *item.Value == "true"
+		case item.Key == attributeScript && item.Value != nil:
+			one.script = *item.Value != noScript
 		}
 	}
 	one.hardware = hardwareOf(i.MachineType, i.Scheduling, i.NetworkInterfaces, i.Disks)

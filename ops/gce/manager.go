@@ -20,6 +20,7 @@ type Manager struct {
 	catalog   *catalog
 	store     *objectStore
 	machines  *machines
+	setups    *setupWatch
 	// lookEvery is the time between two checks of something that the manager waits for.
 	lookEvery time.Duration
 }
@@ -28,8 +29,9 @@ type Manager struct {
 func New(c *Clients, d *Deployment, tell func(string)) *Manager {
 	p := &project{Clients: c, d: d, tell: tell}
 	store := &objectStore{project: p, d: d}
+	ms := &machines{project: p, d: d}
 	return &Manager{d: d, project: p, store: store, lookEvery: 3 * time.Second, catalog: &catalog{project: p, d: d, offers: map[string]*offer{}},
-		blueprint: &blueprint{project: p, store: store, d: d}, machines: &machines{project: p, d: d}}
+		blueprint: &blueprint{project: p, store: store, d: d}, machines: ms, setups: &setupWatch{machines: ms}}
 }
 
 // Instances returns the machines of the cluster, sorted by zone and name. If the error is Partial,

@@ -34,6 +34,9 @@ type agent struct {
 	// current reports whether it was made from the newest template.
 	current bool
 	worked  time.Time // when it was last working, at first when the instance was first seen
+
+	failure *SetupFailure
+	futile  bool // it has failed, and its successor would be made from another template
 }
 
 // silent reports whether the cluster does not know the agent, or knows it no more.
@@ -46,7 +49,15 @@ func (a *agent) works() bool { return !a.silent() && a.node.Unfit == "" }
 
 func (a *agent) ready() bool { return a.works() && a.node.Status == "ready" }
 
-func (a *agent) broken(now time.Time) bool { return !a.works() && now.Sub(a.worked) > faultyFor }
+// broken reports whether the instance is to be replaced. One whose setup has failed gets the same time as one that
+// is starting, unless it is futile. So its report can be read, and a broken script is not tried in a tight loop.
+func (a *agent) broken(now time.Time) bool {
+	patience := faultyFor
+	if a.node == nil && a.hasSetup() {
+		patience += setupLimit
+	}
+	return a.futile || !a.works() && now.Sub(a.worked) > patience
+}
 
 // recallable reports whether a leaving agent can be taken back. A drained one without tasks may
 // have been told to leave the cluster already, which can't be undone.
@@ -118,6 +129,7 @@ func decide(agents []*agent, want, limit int, now time.Time) plan {
 		switch {
 		case a.Status == "STOPPING": // It is being deleted.
 		case slices.Contains(p.recall, a):
+		case a.failure != nil && a.ends() && !a.broken(now): // Its script may have switched it off.
 		case a.ends(), a.broken(now) && a.silent():
 			p.delete = append(p.delete, a)
 		case a.Leaving:

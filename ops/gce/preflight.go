@@ -85,7 +85,7 @@ func (pf *preflight) checkDeployment(ctx context.Context, p *Packages) error {
 	for _, w := range pf.d.Warnings[known:] {
 		pf.project.say("warning: %s", w)
 	}
-	pf.add(errors.Join(err, p.fit(pf.d)))
+	pf.add(errors.Join(err, p.fit(pf.d), pf.d.Setup.load(pf.d.Image)))
 	if err := pf.project.begin(ctx); err != nil {
 		return pf.stop(err)
 	}

@@ -42,6 +42,11 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 	if err != nil {
 		return err
 	}
+	if all, err := m.Instances(ctx); err == nil { // the wait below handles an error
+		if _, err := m.removeFailed(ctx, ofRole(all, roleAgent), nil, false); err != nil {
+			return err
+		}
+	}
 	state := "the cluster has not responded"
 	var first *ScalerError // the first error since the census became as it is now
 	var then census
@@ -49,6 +54,9 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 		c, err := m.countAgents(ctx, fleet)
 		if Partial(err) {
 			state = err.Error()
+		}
+		if c.failure != nil {
+			return "", false, m.d.giveUp(c.failure, "upgrade")
 		}
 		if err != nil || c.done() {
 			return c.String(), true, err
@@ -91,10 +99,11 @@ type census struct {
 	scale                                              Scale
 	ready, drained, starting, unfit, leaving, outdated int
 	held                                               string // a leaving agent that only its sandboxes keep
+	failure                                            error  // of a setup
 }
 
 func (c census) done() bool {
-	return c.ready+c.drained >= c.scale.Min && c.ready+c.drained <= c.scale.Max && c.starting+c.unfit+c.leaving+c.outdated == 0
+	return c.ready+c.drained >= c.scale.least() && c.ready+c.drained <= c.scale.Max && c.starting+c.unfit+c.leaving+c.outdated == 0
 }
 
 // String implements fmt.Stringer.
@@ -121,8 +130,15 @@ func (m *Manager) countAgents(ctx context.Context, fleet Fleet) (c census, err e
 		return c, err
 	}
 	c.scale = *scale
+	if scale.Halt != nil {
+		c.failure = scale.Halt
+		return c, nil
+	}
 	agents, err := NewScaler(m, fleet).agents(ctx, scale)
 	for _, a := range agents {
+		if a.failure != nil && a.current {
+			c.failure = a.failure
+		}
 		switch {
 		case a.Leaving || a.ends():
 			if c.leaving++; a.movable() {
@@ -154,6 +170,9 @@ func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
 		view, err := lookAt(ctx, fleet)
 		if err != nil {
 			return "", false, err
+		}
+		if f := m.setups.firstFailure(ctx, all, view.agents); f != nil {
+			return "", false, m.d.giveUp(f, "upgrade")
 		}
 		ready, votes := 0, view.votes()
 		for _, i := range all {

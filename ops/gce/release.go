@@ -55,9 +55,16 @@ func (r *release) made(i *Instance) bool { return i.madeFrom(r.control) || i.mad
 // prepare uploads the packages and settings, and makes the instance templates.
 func (m *Manager) prepare(ctx context.Context, r *release, dryRun bool) error {
 	if !dryRun {
-		if err := errors.Join(m.store.upload(ctx, r.packages), m.store.publish(ctx, r.files)); err != nil {
+		err := errors.Join(m.store.upload(ctx, r.packages), m.store.uploadScript(ctx, &m.d.Setup), m.store.publish(ctx, r.files))
+		if err != nil {
 			return err
 		}
+	}
+	if dryRun && m.d.Setup.Script != "" {
+		m.project.say("new machines would run %s", m.d.Setup.Script)
+	}
+	if dryRun && m.d.Setup.GVisor {
+		m.project.say("new machines would install gVisor")
 	}
 	for _, t := range []*compute.InstanceTemplate{r.control, r.agent} {
 		if err := m.project.ensure(ctx, m.blueprint.templateResource(ctx, t), dryRun); err != nil {

@@ -17,6 +17,7 @@ import (
 type replacement struct {
 	d        *Deployment
 	machines *machines
+	setups   *setupWatch
 	fleet    Fleet
 	template *compute.InstanceTemplate
 	moves    *evacuation // of the instance that is being replaced
@@ -75,8 +76,14 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 	}
 	controls := slices.DeleteFunc(ofRole(all, roleControl), func(i *Instance) bool { return i.Status == "STOPPING" })
 	old := slices.DeleteFunc(slices.Clone(controls), func(i *Instance) bool { return i.madeFrom(r.template) })
-	for _, i := range controls {
-		if id, _, _ := view.control(i); id == "" && i.madeFrom(r.template) {
+	made := slices.DeleteFunc(slices.Clone(controls), func(i *Instance) bool { return !i.madeFrom(r.template) })
+	if f := r.setups.firstFailure(ctx, made, view.agents); f != nil {
+		return "", r.d.giveUp(f, "upgrade")
+	}
+	for _, i := range made {
+		// Only the agent can tell whether the setup has left a machine that runs tasks.
+		a := &agent{Instance: i, node: view.agents[i.Name]}
+		if id, _, _ := view.control(i); id == "" || i.hasSetup() && len(old) > 0 && !a.works() {
 			return fmt.Sprintf("waiting until the new control node %s has joined. If that takes more than 10 minutes, see its log (%s), "+
 				"correct the cause, and run ecsctl dep upgrade again", i.Name, r.d.logOf(i)), nil
 		}

@@ -116,6 +116,9 @@ func (r *Restoration) Run(ctx context.Context, within time.Duration, dryRun bool
 	if err != nil {
 		return "", err
 	}
+	if r.existing, err = m.removeFailed(ctx, r.existing, nil, dryRun); err != nil {
+		return "", err
+	}
 	if sends {
 		if err := r.start(ctx, next.control); err != nil {
 			return "", err
@@ -189,12 +192,18 @@ func (r *Restoration) send(ctx context.Context, within time.Duration) error {
 		if withName(all, name).Authority != "" {
 			return name + " has restored " + r.order.Backup, true, nil
 		}
+		if failed := m.setups.failures(limited, ofRole(all, roleControl)); len(failed) > 0 {
+			return "", false, failed[0]
+		}
 		sent, err := sender.Step(limited)
 		if sent {
 			goal = "restored the backup"
 		}
 		return fmt.Sprintf("waiting until %s has %s", name, goal), false, err
 	})
+	if failure, ok := errors.AsType[*SetupFailure](err); ok {
+		return m.d.giveUp(failure, "restore")
+	}
 	i := withName(r.existing, name)
 	if err == nil || ctx.Err() != nil || i == nil {
 		return cmp.Or(ctx.Err(), err)

@@ -20,6 +20,8 @@ type Scale struct {
 	Max      int      `json:"max"`
 	Template string   `json:"template"` // name of the agents' instance template
 	Zones    []string `json:"zones"`
+	Rollout  *Rollout `json:"rollout,omitempty"`
+	Halt     *Halt    `json:"-"` // of the Rollout; nil if that goes on
 }
 
 // ParseScale parses N or MIN..MAX.
@@ -60,7 +62,7 @@ func (m *Manager) SetAgents(ctx context.Context, wanted Scale, dryRun bool) erro
 	if err != nil {
 		return err
 	}
-	wanted.Template, wanted.Zones = old.Template, old.Zones
+	wanted.Template, wanted.Zones, wanted.Rollout = old.Template, old.Zones, old.Rollout
 	if began != nil { // this is when an operator needs room for agents in the other zones
 		m.project.say("warning: quotas and zones were not checked: %v", unreachableIn(began))
 	} else if err := m.checkScale(ctx, &wanted); err != nil {
@@ -122,7 +124,7 @@ func (store *objectStore) scale(ctx context.Context) (*Scale, error) {
 	if err := json.Unmarshal(text, s); err != nil {
 		return nil, fmt.Errorf("read gs://%s/%s: %w", store.d.controlBucket(), scaleFile, err)
 	}
-	return s, nil
+	return s, store.readHalt(ctx, s)
 }
 
 // presentScale is scale for a cluster that must exist.
@@ -132,6 +134,16 @@ func (store *objectStore) presentScale(ctx context.Context) (*Scale, error) {
 		err = fmt.Errorf("the project %s has no complete cluster %s: run `ecsctl dep create %s` first", store.d.Project, store.d.Name, store.d.Path)
 	}
 	return s, err
+}
+
+// changeScale reads the scale just before it writes, because `ecsctl dep scale` may run during another command.
+func (store *objectStore) changeScale(ctx context.Context, change func(*Scale)) error {
+	s, err := store.presentScale(ctx)
+	if err != nil {
+		return err
+	}
+	change(s)
+	return store.setScale(ctx, *s)
 }
 
 func (store *objectStore) setScale(ctx context.Context, s Scale) error {

@@ -1,11 +1,11 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -32,6 +32,7 @@ type Scaler struct {
 	project  *project
 	store    *objectStore
 	machines *machines
+	setups   *setupWatch
 	fleet    Fleet
 	leads    bool                 // in the last step
 	canGrow  bool                 // in the last step in which it led
@@ -39,6 +40,7 @@ type Scaler struct {
 	worked   map[string]time.Time // see agent.worked, by name of the instance
 	recent   []sample             // of the last calmFor, since this control node leads
 	outage   outage               // in the last step in which it led
+	halt     *Halt                // in the last step in which it led
 	moves    evacuations
 }
 
@@ -50,7 +52,7 @@ type sample struct {
 
 // NewScaler returns a Scaler. fleet is the local control node.
 func NewScaler(m *Manager, fleet Fleet) *Scaler {
-	return &Scaler{project: m.project, store: m.store, machines: m.machines, fleet: fleet, worked: map[string]time.Time{}}
+	return &Scaler{project: m.project, store: m.store, machines: m.machines, setups: m.setups, fleet: fleet, worked: map[string]time.Time{}}
 }
 
 const (
@@ -90,6 +92,7 @@ func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, failu
 func (s *Scaler) share(ctx context.Context, own *ScalerError, report func(context.Context, string, bool) error) error {
 	if s.leads {
 		can := s.canGrow && own == nil
+		own = cmp.Or(own, s.halt.summary())
 		return errors.Join(report(ctx, own.String(), can), s.store.setScalerError(ctx, own), s.store.setCanGrow(ctx, can))
 	}
 	leaders, err := s.store.scalerError(ctx)
@@ -117,6 +120,10 @@ func (s *Scaler) Step(ctx context.Context) error {
 	if !slices.Equal(before, s.outage.scopes) {
 		s.recent = nil // the samples count the agents of other zones
 	}
+	if err := s.guard(ctx, scale, agents); err != nil {
+		return err
+	}
+	s.halt, scale.Min = scale.Halt, scale.least()
 	full := scale.Max
 	*scale = s.outage.remainder(*scale, len(agents))
 	s.machines.d.Zones = scale.Zones
@@ -190,7 +197,7 @@ func (s *Scaler) agents(ctx context.Context, scale *Scale) ([]*agent, error) {
 	var all []*agent
 	worked := map[string]time.Time{}
 	for _, i := range ofRole(instances, roleAgent) {
-		a := &agent{Instance: i, node: byName[i.Name], current: strings.HasSuffix(scale.Template, "-"+i.Template)}
+		a := &agent{Instance: i, node: byName[i.Name], current: i.of(scale.Template)}
 		a.worked = s.worked[i.Name]
 		if a.worked.IsZero() || a.works() {
 			a.worked = time.Now()
@@ -199,6 +206,7 @@ func (s *Scaler) agents(ctx context.Context, scale *Scale) ([]*agent, error) {
 		all = append(all, a)
 	}
 	s.worked = worked
+	s.setups.judge(ctx, all)
 	return all, incomplete
 }
 
@@ -220,7 +228,7 @@ func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*a
 	each(p.drain, func(a *agent) error { _, err := s.fleet.Drain(ctx, a.node.ID, true); return s.told(a, "drain", err) })
 	each(p.leave, func(a *agent) error { _, err := s.fleet.Leave(ctx, a.node.ID, false); return s.told(a, "leave", err) })
 	each(p.delete, func(a *agent) error { return s.machines.deleteInstance(ctx, a.Instance) })
-	acting.Go(func() error { return s.create(ctx, p.create, scale.Template, agents) })
+	acting.Go(func() error { return s.create(ctx, p.create, scale.inUse(), agents) })
 	return acting.Wait()
 }
 

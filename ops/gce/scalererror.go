@@ -52,10 +52,10 @@ func (store *objectStore) scalerError(ctx context.Context) (*ScalerError, error)
 
 // setScalerError stores the error, or removes the stored one if e is nil.
 func (store *objectStore) setScalerError(ctx context.Context, e *ScalerError) error {
+	if old, err := store.scalerError(ctx); err != nil || old.String() == e.String() {
+		return err
+	}
 	if e == nil {
-		if old, err := store.scalerError(ctx); old == nil {
-			return err
-		}
 		return store.remove(ctx, store.d.controlBucket(), scalerErrorFile)
 	}
 	text, err := json.Marshal(e)

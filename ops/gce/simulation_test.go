@@ -53,6 +53,7 @@ type simulated struct {
 	ctx       context.Context
 	off       context.CancelFunc
 	preempted bool
+	console   string // what the start-up script has printed
 
 	agent struct {
 		registered, drain, leaving, left bool
@@ -155,6 +156,9 @@ func (s *simulation) boot(n *simulated) {
 	p := s.process(1<<30, token(n.ServiceAccounts[0].Email))
 	defer p.kill()
 	m := New(p.clients(s.t), &Deployment{Name: n.Labels[labelCluster], Project: "demo-project"}, func(string) {})
+	if !s.setUp(n, m) {
+		return
+	}
 	s.persist(n, "read the packages", func() error { return s.readPackages(n, m) })
 	if n.Labels[labelRole] == roleControl {
 		s.persist(n, "read its settings", func() error { _, err := m.store.objects(n.ctx, n.attribute("ecs-control-bucket")); return err })

@@ -1,8 +1,8 @@
 #!/bin/bash
 # The start-up script of the instances of a cluster. It runs at each boot, as root. It
-# installs the packages of ECS from the cluster's bucket, once, and then has this machine
-# join the cluster. `journalctl -t google_metadata_script_runner` and the instance's serial
-# port have its messages.
+# runs the operator's setup script, installs the packages of ECS from the cluster's bucket and
+# sets up gVisor, each once, and then has this machine join the cluster.
+# `journalctl -t google_metadata_script_runner` and the instance's serial port have its messages.
 #
 # GCE_METADATA_HOST and ECS_GOOGLE_ENDPOINT replace the metadata server and the Google APIs.
 set -euo pipefail
@@ -10,15 +10,33 @@ export DEBIAN_FRONTEND=noninteractive
 metadata=http://${GCE_METADATA_HOST:-metadata.google.internal}/computeMetadata/v1/instance
 storage=${ECS_GOOGLE_ENDPOINT:-https://storage.googleapis.com}/storage/v1
 installed=/var/lib/ecs/installed-packages # what this script has installed
+log=/var/log/ecs-setup.log                # the output of the last step of the setup
+limit=600                                 # seconds for each step of the setup; see setupLimit
+setup=                                    # a folder for its progress, while the setup is unfinished
 
 say() { echo "ecs: $*" >&2; }
 
+# fail REASON: keeps this machine out of the cluster. failureIn in setupfailure.go reads the report
+# from the serial port, which keeps only its last lines. Google's runner ends at a very long line.
+fail() {
+	while :; do
+		tail -c 8000 "$log" | tr '\r' '\n' | grep -a . | tail -n 20 | cut -b -300 | sed "s/^/ecs: setup $id output: /" >&2 || :
+		say "setup $id failed: $1"
+		sleep 300
+	done
+}
+
 # again WHAT COMMAND...: repeats a command until it succeeds. A new account's permissions
-# take up to some minutes to be effective, and a package mirror may be unreachable.
+# take up to some minutes to be effective, and a package mirror may be unreachable. A setup
+# script may also have broken the command for good, so the setup gives up at last.
 again() {
-	local what=$1 tries=0
+	local what=$1 tries=0 end=$((SECONDS + limit))
 	shift
 	until "$@"; do
+		if [ -n "$setup" ] && [ $SECONDS -ge $end ]; then
+			"$@" >"$log" 2>&1 || fail "can't $what"
+			return
+		fi
 		if [ $((tries++ % 12)) = 0 ]; then say "can't $what yet; trying again every 5 seconds"; fi
 		sleep 5
 	done
@@ -39,18 +57,67 @@ apt() { apt-get --quiet --yes -o DPkg::Lock::Timeout=600 "$@"; }
 # an image may have turned recommendations off.
 install() { dpkg --configure -a && apt update && apt install --install-recommends "$@"; }
 
+# logind may delay a reboot that was asked for.
+rebooting() {
+	[ "$(systemctl is-system-running)" = stopping ] ||
+		[ "$(busctl get-property org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager PreparingForShutdown)" = 'b true' ]
+} 2>/dev/null
+
+# run_script: a script that reboots the machine runs again afterwards. Its output goes to a file, because
+# Google's runner would wait for each background process that has its pipe.
+run_script() {
+	local status=0 began
+	again "download the setup script" download "$script" "$setup/script"
+	sha256sum --check --status <<<"${script##*/}  $setup/script" || fail "gs://$bucket/$script was changed after its upload"
+	chmod 700 "$setup/script"
+	echo >>"$setup/reboots"
+	[ "$(wc -l <"$setup/reboots")" -le 4 ] || fail "the script has rebooted the machine 4 times: it must skip the steps that are done"
+	began=$SECONDS
+	HOME=/root ECS_ROLE=$role timeout --kill-after 10 $limit "$setup/script" </dev/null >"$log" 2>&1 || status=$?
+	if rebooting; then exit; fi
+	rm "$setup/reboots"
+	[ $((SECONDS - began)) -lt $limit ] || fail "the script has not ended within $limit seconds"
+	[ $status = 0 ] || fail "the script has ended with exit status $status"
+	touch "$setup/script-done"
+	sync
+}
+
+# try_gvisor: docs/operate/runtimes.md explains the flags. A script or an image may have registered others.
+try_gvisor() {
+	grep -qs host-uds /etc/docker/daemon.json || runsc install -- --host-uds=open --overlay2=none --network=host || return
+	systemctl reload docker && tar -C /usr/bin -c ecsctl | docker import - ecs-gvisor-check >/dev/null || return
+	for _ in {1..10}; do # the reload takes effect a moment later
+		if docker info --format '{{json .Runtimes}}' | grep -q host-uds; then break; fi
+		sleep 1
+	done
+	timeout 120 docker run --rm --runtime runsc ecs-gvisor-check /ecsctl version && docker rmi ecs-gvisor-check
+}
+
 if ! command -v curl >/dev/null; then again "install curl" install curl ca-certificates; fi
 
+packages=$(again "read the metadata" from_metadata attributes/ecs-packages)
+role=$(again "read the metadata" from_metadata attributes/ecs-role)
+script=$(again "read the metadata" from_metadata attributes/ecs-setup-script)
+gvisor=$(again "read the metadata" from_metadata attributes/ecs-gvisor)
+id=$(again "read the metadata" from_metadata id)
+bucket=${packages%%/*}
+
+# A finished setup never runs again, so it cannot keep a member out after a reboot. The folder has the
+# instance's id, because an image may have been made from the disk of another one.
+if [[ ($script != none || $gvisor = true) && ! -e /var/lib/ecs/setup-$id/done ]]; then
+	setup=/var/lib/ecs/setup-$id
+	mkdir -p "$setup"
+	(umask 077 && : >>"$log")
+	say "setup $id begins: its output is in $log"
+	if [ "$script" != none ] && [ ! -e "$setup/script-done" ]; then run_script; fi
+fi
+
 # Docker Hub limits the pulls of each address, which machines behind Cloud NAT share. Those from Google's
-# mirror do not count. An image that brings its own Docker Engine or settings for it keeps them.
+# mirror do not count. An image or a script that brings its own Docker Engine or settings for it keeps them.
 if ! command -v dockerd >/dev/null && [ ! -s /etc/docker/daemon.json ]; then
 	mkdir -p /etc/docker
 	echo '{"registry-mirrors": ["https://mirror.gcr.io"]}' >/etc/docker/daemon.json
 fi
-
-packages=$(again "read the metadata" from_metadata attributes/ecs-packages)
-role=$(again "read the metadata" from_metadata attributes/ecs-role)
-bucket=${packages%%/*}
 
 if [ "$(cat "$installed" 2>/dev/null)" != "$packages" ]; then
 	names=(ecsctl ecs-agent)
@@ -69,6 +136,22 @@ if [ "$(cat "$installed" 2>/dev/null)" != "$packages" ]; then
 	rm -r "$folder"
 	mkdir -p "${installed%/*}"
 	echo "$packages" >"$installed"
+fi
+
+if [ -n "$setup" ]; then
+	timeout 120 systemctl start docker >"$log" 2>&1 || { journalctl --identifier dockerd --output cat --lines 20 >>"$log" || :; fail "Docker Engine does not start"; }
+	if [ "$gvisor" = true ]; then
+		if ! command -v runsc >/dev/null; then
+			# That of Debian 12 is too old, and Ubuntu 22.04 has none.
+			wanted='runsc (>= 0.0~20230807)'
+			apt satisfy --simulate "$wanted" >"$log" 2>&1 || fail "the image offers no runsc that works with ECS: use Debian 13, or install runsc in the setup script"
+			again "install gVisor" apt satisfy "$wanted"
+		fi
+		try_gvisor >"$log" 2>&1 || fail "gVisor does not work: use Debian 13, or install a newer runsc in the setup script"
+	fi
+	touch "$setup/done"
+	sync
+	say "setup $id is done"
 fi
 
 say "joining the cluster as $role"

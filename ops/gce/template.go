@@ -54,6 +54,7 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	// Nobody reads this; it makes a changed template. The disk still names the family, so that the Scaler's
 	// machines get the newest image without an upgrade, and can be created after this one is deleted.
 	attributes["ecs-image"] = d.newestImage
+	d.Setup.addAttributes(attributes)
 	if notice := p.Scheduling.PreemptionNoticeDuration; notice != nil {
 		attributes[gce.AttributeNotice] = strconv.FormatInt(notice.Seconds, 10)
 	}

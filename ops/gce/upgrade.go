@@ -32,10 +32,18 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	if err := m.prepare(ctx, next, dryRun); err != nil {
 		return err
 	}
-	if dryRun {
-		return m.wouldReplace(ctx, next)
+	all, err := m.Instances(ctx)
+	if err == nil {
+		all, err = m.removeFailed(ctx, all, nil, dryRun)
 	}
-	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: next.control, moves: newEvacuation()}
+	if err != nil {
+		return err
+	}
+	if dryRun {
+		m.wouldReplace(all, next)
+		return nil
+	}
+	r := &replacement{d: m.d, machines: m.machines, setups: m.setups, fleet: fleet, template: next.control, moves: newEvacuation()}
 	err = m.await(ctx, func() (string, bool, error) {
 		waits, err := r.step(ctx)
 		return waits, waits == "", err
@@ -43,15 +51,17 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	if err != nil {
 		return err
 	}
-	scale, err := m.store.presentScale(ctx) // `ecsctl dep scale` may have run meanwhile
+	err = m.store.changeScale(ctx, func(s *Scale) {
+		s.Zones = m.d.Zones
+		s.rollOut(next.agent.Name, m.d.Setup)
+	})
 	if err != nil {
 		return err
 	}
-	scale.Template, scale.Zones = next.agent.Name, m.d.Zones
-	if err := m.store.setScale(ctx, *scale); err != nil {
+	if err := m.AwaitAgents(ctx, fleet); err != nil {
 		return err
 	}
-	if err := m.AwaitAgents(ctx, fleet); err != nil {
+	if err := m.store.changeScale(ctx, func(s *Scale) { s.Rollout = nil }); err != nil {
 		return err
 	}
 	return m.tidy(ctx, p, next.control.Name, next.agent.Name)
@@ -107,22 +117,20 @@ func replacing(d *Deployment, all []*Instance, current func(*Instance) bool, sca
 	return append(changes, change{d.hardware(roleAgent), max(0, lacking)})
 }
 
-func (m *Manager) wouldReplace(ctx context.Context, next *release) error {
-	all, err := m.Instances(ctx)
+func (m *Manager) wouldReplace(all []*Instance, next *release) {
 	for _, i := range all {
 		if !next.made(i) {
 			m.project.say("would replace instance %s in %s", i.Name, i.Zone)
 		}
 	}
-	return err
 }
 
 func (i *Instance) madeFrom(t *compute.InstanceTemplate) bool {
 	return i.Template == t.Properties.Labels[labelTemplate]
 }
 
-// tidy deletes the templates, the packages, the permissions and the Cloud NAT that no machine uses
-// any more, and takes the zones that the control nodes have left out of the load balancer.
+// tidy deletes the templates, the packages, the scripts, the permissions and the Cloud NAT that no machine
+// uses any more, and takes the zones that the control nodes have left out of the load balancer.
 func (m *Manager) tidy(ctx context.Context, p *Packages, used ...string) error {
 	all, err := m.Instances(ctx)
 	if err != nil {
@@ -155,5 +163,7 @@ func (m *Manager) tidy(ctx context.Context, p *Packages, used ...string) error {
 			}
 		}
 	}
-	return m.store.empty(ctx, m.d.packagesBucket(), func(name string) bool { return !strings.HasPrefix(name, p.folder+"/") })
+	return m.store.empty(ctx, m.d.packagesBucket(), func(name string) bool {
+		return !strings.HasPrefix(name, p.folder+"/") && name != m.d.Setup.object()
+	})
 }

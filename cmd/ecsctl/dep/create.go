@@ -2,6 +2,7 @@ package dep
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -70,7 +71,9 @@ func imageFlag(c *cobra.Command) *string {
 // checkDeployment waits until all machines have joined, calls finish, and verifies the cluster.
 func checkDeployment(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.Manager, wait time.Duration, image string, finish func(context.Context, *api.Client) error) error {
 	endpoint, err := m.AwaitCluster(ctx, wait)
-	if err != nil {
+	if _, failed := errors.AsType[*gce.SetupFailure](err); failed {
+		return err
+	} else if err != nil {
 		return fmt.Errorf("%w\nRun the same command again to keep waiting", err)
 	}
 	client, err := fleet(ctx, e, d, m)

@@ -125,6 +125,9 @@ func printInstances(ctx context.Context, e *cli.Env, m *gce.Manager) error {
 	if err := t.Print(e.Stdout); err != nil {
 		return err
 	}
+	for _, failure := range m.SetupFailures(ctx, instances) {
+		fmt.Fprintf(e.Stdout, "\nNot in the cluster, because %v\n", failure)
+	}
 	scale, err := m.Scale(ctx)
 	if err != nil || scale == nil {
 		return errors.Join(err, incomplete)
@@ -133,6 +136,9 @@ func printInstances(ctx context.Context, e *cli.Env, m *gce.Manager) error {
 	failed, err := m.ScalerError(ctx)
 	if failed != nil {
 		text += "\nThe scaler has failed: " + cli.Printable(failed.String())
+	}
+	if scale.Halt != nil {
+		fmt.Fprintf(e.Stdout, "\nwarning: %v\n", scale.Halt)
 	}
 	return errors.Join(e.Done(text), err, incomplete)
 }

@@ -99,7 +99,7 @@ func New(ctx context.Context, config Config) (_ *Cloud, err error) {
 	if c.keys, err = metadata.NewKeys(); err != nil {
 		return c, err
 	}
-	if c.image, err = container.EnsureImage(ctx, container.Trixie); err != nil {
+	if c.image, err = container.EnsureImage(ctx, container.Trixie, "runsc"); err != nil {
 		return c, err
 	}
 	if c.network, err = container.NewNetwork(ctx, true); err != nil {

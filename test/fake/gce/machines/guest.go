@@ -100,7 +100,7 @@ func guestFiles(metadata, endpoint string, images []byte) []container.File {
 		file("/etc/systemd/system/google-guest-agent.service", 0o644, agentUnit),
 		{Path: "/etc/systemd/system/multi-user.target.wants/google-guest-agent.service", Link: "/etc/systemd/system/google-guest-agent.service"},
 		file("/etc/dpkg/dpkg.cfg.d/quick", 0o644, "force-unsafe-io\n"), // disks need not survive a power cut
-		file("/etc/apt/sources.list", 0o644, ""),                       // there is no mirror within reach
+		file("/etc/apt/sources.list", 0o644, container.Mirror),         // no other is within reach
 	}
 	if images != nil {
 		files = append(files, file("/etc/systemd/system/task-images.service", 0o644, imagesUnit), container.File{Path: "/var/lib/task-images.tar", Mode: 0o600, Text: images},

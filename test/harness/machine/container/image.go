@@ -50,10 +50,24 @@ const customise = `cat >"$1/etc/systemd/system/boot-id.service" <<'END'
 systemctl --quiet --root="$1" enable boot-id.service
 systemctl --quiet --root="$1" mask systemd-modules-load.service`
 
+// Mirror is the line of sources.list with which a machine can install the packages that EnsureImage was to offer.
+const Mirror = "deb [trusted=yes] file:/srv/mirror ./\n"
+
+// fillMirror gets the directory of the new file system as $1, and has a place for the names of the packages.
+const fillMirror = `mkdir "$1/srv/mirror" && cd "$1/srv/mirror" &&
+APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq -o APT::Sandbox::User=root download %s &&
+for file in *.deb; do
+	dpkg-deb --field "$file"
+	printf 'Filename: ./%%s\nSize: %%s\nSHA256: %%s\n\n' "$file" "$(stat -c %%s "$file")" "$(sha256sum "$file" | cut -c -64)"
+done >Packages`
+
 // recipe are mmdebstrap's arguments but for the output and the mirror.
-func recipe(release Release) []string {
+func recipe(release Release, offered []string) []string {
 	args := []string{"--quiet", "--variant=apt", "--include=" + release.packages(), "--dpkgopt=force-unsafe-io", `--aptopt=Acquire::Languages "none"`,
 		"--customize-hook=" + customise}
+	if len(offered) > 0 {
+		args = append(args, "--customize-hook="+fmt.Sprintf(fillMirror, strings.Join(offered, " ")))
+	}
 	for _, path := range []string{"doc", "man", "locale", "info"} {
 		args = append(args, "--dpkgopt=path-exclude=/usr/share/"+path+"/*")
 	}
@@ -64,13 +78,14 @@ func recipe(release Release) []string {
 
 // EnsureImage makes the image of machines where there is none of this recipe, in about
 // a minute, and gives its name. test/scripts/run removes it, as it does all test images.
-func EnsureImage(ctx context.Context, release Release) (string, error) {
+// The offered packages are not installed, but in the image's Mirror.
+func EnsureImage(ctx context.Context, release Release, offered ...string) (string, error) {
 	unlock, err := lock.Take(ctx, "machine of Debian "+string(release))
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	args := recipe(release)
+	args := recipe(release, offered)
 	sum := sha256.Sum256([]byte(strings.Join(args, "\x00")))
 	name := fmt.Sprintf("ecs-test/machine:%s-%x", release, sum[:4])
 	if exec.CommandContext(ctx, "docker", "image", "inspect", name).Run() == nil {

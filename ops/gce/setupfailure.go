@@ -1,0 +1,176 @@
+package gce
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/api/googleapi"
+
+	"ecs/internal/task"
+	"ecs/internal/text"
+	"ecs/proto/api"
+)
+
+// SetupFailure is why the Setup has failed on a machine.
+type SetupFailure struct {
+	Machine string   `json:"machine"`
+	Reason  string   `json:"reason"`
+	Output  []string `json:"output,omitempty"` // the last lines
+}
+
+// Error implements error. The text is safe to print on a terminal.
+func (f *SetupFailure) Error() string {
+	head := fmt.Sprintf("the setup of %s has failed: %s", f.Machine, f.Reason)
+	return text.Lines(strings.Join(append([]string{head}, f.Output...), "\n    "), text.Escaped)
+}
+
+// giveUp adds to the failure of a setup which command continues afterwards.
+func (d *Deployment) giveUp(failure error, command string) error {
+	return fmt.Errorf("%w\nCorrect the cause, and run `ecsctl dep %s %s`, which replaces the failed machines", failure, command, d.Path)
+}
+
+// failureIn returns the failure that startup.sh has last reported on a serial port, or nil. Daemons may log
+// the text of users there too, so the script's lines have the instance's id, which tasks cannot know.
+func failureIn(console string, i *Instance) (f *SetupFailure) {
+	var output []string
+	for line := range strings.Lines(console) {
+		_, message, _ := strings.Cut(strings.TrimSuffix(line, "\n"), fmt.Sprintf("ecs: setup %d ", i.id))
+		switch kind, rest, _ := strings.Cut(message, ": "); kind {
+		case "output":
+			output = append(output, rest)
+		case "failed":
+			f, output = &SetupFailure{Machine: i.Name, Reason: rest, Output: output}, nil
+		case "begins":
+			f, output = nil, nil
+		}
+	}
+	return f
+}
+
+// setupWatch finds the machines whose setup has failed. It is for one goroutine.
+type setupWatch struct {
+	machines *machines
+	reads    map[uint64]*portRead // by id of the instance
+	warned   bool
+}
+
+// portRead is the last look at the serial port of a machine.
+type portRead struct {
+	at      time.Time
+	failure *SetupFailure
+}
+
+const (
+	// reportBytes is how much of a serial port's end is read. A failed machine repeats its report.
+	reportBytes = 64 << 10
+	// readEvery keeps the reads for many starting machines within Google's limits on requests.
+	readEvery    = 20 * time.Second
+	stoppedEarly = "the machine was stopped before it had joined"
+)
+
+// failures returns the failures that these machines report. A port that cannot be read counts as none, because
+// waiting is the safe reaction.
+func (w *setupWatch) failures(ctx context.Context, all []*Instance) (found []*SetupFailure) {
+	reads := map[uint64]*portRead{}
+	var reading errgroup.Group
+	reading.SetLimit(16)
+	for _, i := range all {
+		read := &portRead{}
+		switch last := w.reads[i.id]; {
+		case !i.hasSetup() || i.Authority != "":
+		case i.Role == roleControl && i.Status == "TERMINATED":
+			read.failure = &SetupFailure{Machine: i.Name, Reason: stoppedEarly}
+		case last != nil && time.Since(last.at) < readEvery:
+			read = last
+		case i.Status == "RUNNING":
+			read.at = time.Now()
+			reading.Go(func() error {
+				console, err := w.machines.console(ctx, i, -reportBytes)
+				read.failure = failureIn(console, i)
+				return err
+			})
+		}
+		reads[i.id] = read
+	}
+	// Other errors pass, or are about a machine that is just starting or ending.
+	if err, ok := errors.AsType[*googleapi.Error](reading.Wait()); ok && !w.warned &&
+		(err.Code == http.StatusForbidden || err.Code == http.StatusPreconditionFailed) {
+		w.warned = true
+		w.machines.project.say("warning: failed setups cannot be seen, because Google does not show the serial ports: %s", err.Message)
+	}
+	w.reads = reads
+	for _, i := range all {
+		if f := reads[i.id].failure; f != nil {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// judge sets the failure of each machine, also from what the cluster knows of it.
+func (w *setupWatch) judge(ctx context.Context, all []*agent) {
+	var outside []*Instance
+	for _, a := range all {
+		switch {
+		case a.node == nil && a.hasSetup() && a.Status == "TERMINATED" && !a.Leaving:
+			a.failure = &SetupFailure{Machine: a.Name, Reason: stoppedEarly}
+		case a.node == nil:
+			outside = append(outside, a.Instance)
+		case a.gvisor && a.node.Attributes[task.AttributeGVisorWhy] != "":
+			a.failure = &SetupFailure{Machine: a.Name, Reason: a.node.Attributes[task.AttributeGVisorWhy]}
+		}
+	}
+	for _, f := range w.failures(ctx, outside) {
+		all[slices.IndexFunc(all, func(a *agent) bool { return a.Name == f.Machine })].failure = f
+	}
+}
+
+// firstFailure returns the failure of one of these machines, or nil. nodes are the cluster's agents by name.
+func (w *setupWatch) firstFailure(ctx context.Context, all []*Instance, nodes map[string]*api.Node) *SetupFailure {
+	var agents []*agent
+	for _, i := range all {
+		agents = append(agents, &agent{Instance: i, node: nodes[i.Name]})
+	}
+	w.judge(ctx, agents)
+	for _, a := range agents {
+		if a.failure != nil {
+			return a.failure
+		}
+	}
+	return nil
+}
+
+// SetupFailures returns why some of these machines stay out of the cluster.
+func (m *Manager) SetupFailures(ctx context.Context, all []*Instance) []*SetupFailure {
+	return m.setups.failures(ctx, all)
+}
+
+// removeFailed deletes the machines whose setup has failed, so that a command that is run again tries again.
+// It returns the others. next may be nil.
+func (m *Manager) removeFailed(ctx context.Context, all []*Instance, next *release, dryRun bool) ([]*Instance, error) {
+	failed := map[string]bool{}
+	for _, f := range m.setups.failures(ctx, all) {
+		failed[f.Machine] = true
+	}
+	// Before a cluster has formed, nothing is lost with the machines that may still be running an earlier script.
+	founding := next != nil && !formed(all) && withName(all, m.d.founderName()) != nil
+	var kept []*Instance
+	var deleting errgroup.Group
+	for _, i := range all {
+		switch doomed := failed[i.Name] || founding && i.hasSetup() && !next.made(i); {
+		case !doomed:
+			kept = append(kept, i)
+		case dryRun:
+			m.project.say("would delete instance %s, which has not joined", i.Name)
+		default:
+			deleting.Go(func() error { return m.machines.deleteInstance(ctx, i) })
+		}
+	}
+	return kept, deleting.Wait()
+}
