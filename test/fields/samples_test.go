@@ -121,6 +121,7 @@ var notAudited = []exception{
 		Secrets.Env Secrets.Stdin Secrets.Files Secrets.FilesTar Secrets.Auth.Username Secrets.Auth.Password Secrets.Auth.Email
 		Webhook.URL Webhook.Key`,
 		"they may contain secrets"},
+	{`DeclinesGVisor`, "the record has the isolation that the task gets"},
 	{`Spec.Workdir Spec.StopSignal Spec.SecretEnvNames Spec.StoredSecrets.Variable Spec.StdinSize Spec.OpenStdin Spec.TTY
 		Spec.TTYSize.Rows Spec.TTYSize.Cols Spec.Files.Path Spec.Files.Mode Spec.Files.Size Spec.FilesTarSize Spec.AwaitFiles
 		Spec.AwaitReader Spec.Outputs Spec.CreateOutputs Spec.PortHost`,
