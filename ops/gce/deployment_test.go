@@ -113,6 +113,7 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{` + least + `, "disk_size_gb": "200 GB"}`))
 	f.Add([]byte(`{"project": "example.com:demo-project", "zones": ["europe-west1-b"], "control_nodes": 1, "spot": "true"}`))
 	f.Add([]byte(`{` + least + `, "api_rate_limiting": {"per_key": {"conn_limit": 5, "rate_limit": "60r/m"}}, "number_of_nodes": 4}`))
+	f.Add([]byte(`{` + least + inSharedVPC + `, "internal": true, "allow_from": "10.1.0.0/16, 10.2.0.1"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		d, err := Parse(text, "deployment.json")
 		if err != nil {
@@ -120,6 +121,10 @@ func FuzzParse(f *testing.F) {
 		}
 		if d.Project == "" || d.Region == "" || d.DiskGB < minDiskGB || d.ControlNodes%2 == 0 || d.ControlNodes > d.Nodes || len(d.named(roleControl)) > 30 || len(d.controlBucket()) > 63 || len(d.resultsBucket()) > len(d.packagesBucket()) {
 			t.Errorf("%q is accepted as %+v", text, d)
+		}
+		// Google would admit everybody through a rule without sources, and the owner pastes the names into a shell.
+		if len(rulesOf(d).callers.SourceRanges) == 0 || strings.ContainsAny(d.subnet.path(), " '\"$`;\n") {
+			t.Errorf("%q is accepted with the subnet %+v and the callers %+v", text, d.subnet, d.Access)
 		}
 	})
 }

@@ -112,11 +112,10 @@ if [[ ($script != none || $gvisor = true) && ! -e /var/lib/ecs/setup-$id/done ]]
 	if [ "$script" != none ] && [ ! -e "$setup/script-done" ]; then run_script; fi
 fi
 
-# Docker Hub limits the pulls of each address, which machines behind Cloud NAT share. Those from Google's
-# mirror do not count. An image or a script that brings its own Docker Engine or settings for it keeps them.
+# An image or a script that brings its own Docker Engine or settings for it keeps them.
 if ! command -v dockerd >/dev/null && [ ! -s /etc/docker/daemon.json ]; then
 	mkdir -p /etc/docker
-	echo '{"registry-mirrors": ["https://mirror.gcr.io"]}' >/etc/docker/daemon.json
+	again "read the metadata" from_metadata attributes/ecs-docker-settings >/etc/docker/daemon.json
 fi
 
 if [ "$(cat "$installed" 2>/dev/null)" != "$packages" ]; then

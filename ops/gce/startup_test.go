@@ -49,6 +49,7 @@ type guest struct {
 func newGuest(t *testing.T, setup Setup, files ...string) *guest {
 	g := &guest{t: t, dir: t.TempDir(), limit: 60}
 	attributes := map[string]string{"ecs-packages": "bucket/1.0", "ecs-role": roleAgent, "id": "42"}
+	attributes[attributeDocker] = new(Deployment).dockerSettings()
 	setup.addAttributes(attributes)
 	for key, value := range attributes {
 		g.write("metadata/"+key, value)
@@ -100,6 +101,21 @@ func TestANewEngineUsesGooglesMirror(t *testing.T) {
 		}
 		if err := json.Unmarshal([]byte(g.read("seen")), &settings); err != nil || strings.Join(settings.Mirrors, " ") != want {
 			t.Errorf("with the file %s: the installation saw %q, %v; want the mirror %q", existing, g.read("seen"), err, want)
+		}
+	}
+}
+
+func TestDockersBridgesAvoidTheRangesOfACompany(t *testing.T) {
+	for more, want := range map[string]string{"": "[]", inOwnSubnet: "[{198.18.0.0/15 18}]", `, "internal": true`: "[{198.18.0.0/15 18}]"} {
+		var settings struct {
+			Pools []struct {
+				Base string
+				Size int
+			} `json:"default-address-pools"`
+		}
+		err := json.Unmarshal([]byte(deployment(t, more).dockerSettings()), &settings)
+		if got := fmt.Sprint(settings.Pools); err != nil || got != want {
+			t.Errorf("%s: got the pools %s, %v, want %s", more, got, err, want)
 		}
 	}
 }

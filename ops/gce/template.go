@@ -67,6 +67,7 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	if denied := d.egressDeny(); len(denied) > 0 {
 		attributes["ecs-egress-deny"] = strings.Join(denied, ",")
 	}
+	attributes[attributeDocker] = d.dockerSettings()
 	if d.subnet.given {
 		attributes[attributeSubnet] = d.subnet.path()
 	}
