@@ -78,7 +78,8 @@ func TestTheDocumentedRolesSufficeForALife(t *testing.T) {
 		t.Run(column, func(t *testing.T) {
 			c, ctx := cloudWithRoles(t, append(documentedRoles(t, column), "roles/artifactregistry.admin")), t.Context()
 			c.limitGrants()
-			d := deployment(t, keys+`, "control_nodes": 1, "number_of_nodes": 1, "artifact_registry": ["europe-west1-docker.pkg.dev/demo-project/apps"]`)
+			d := deployment(t, keys+`, "control_nodes": 1, "number_of_nodes": 1,
+				"artifact_registry": ["europe-west1-docker.pkg.dev/demo-project/apps"]`)
 			_, err := c.manager(d).Create(ctx, packages(t, "1.0"), true)
 			c.must(err)
 			if column == "Shared VPC" {

@@ -14,7 +14,8 @@ func (s *Server) prepareBackendService(_ *call, r *record) *apiError {
 	setDefaults(r.body, map[string]any{"loadBalancingScheme": "EXTERNAL", "protocol": "TCP", "sessionAffinity": "NONE"})
 	scheme := r.body["loadBalancingScheme"]
 	if scheme != "EXTERNAL" && scheme != "INTERNAL" || r.body["protocol"] != "TCP" {
-		return failf(http.StatusNotImplemented, "notImplemented", "The fake implements only backend services with the scheme EXTERNAL or INTERNAL and the protocol TCP")
+		return failf(http.StatusNotImplemented, "notImplemented",
+			"The fake implements only backend services with the scheme EXTERNAL or INTERNAL and the protocol TCP")
 	}
 	if old := s.resources[r.path]; old != nil && old.body["loadBalancingScheme"] != scheme {
 		return invalidf("resource.loadBalancingScheme", fmt.Sprint(scheme), "The load balancing scheme cannot be changed.")

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -274,5 +275,38 @@ func TestInternalBalancer(t *testing.T) {
 	}
 	if used := s.usage(place, "STATIC_ADDRESSES") + s.usage(place, "IN_USE_ADDRESSES"); used != 1 {
 		t.Errorf("%v addresses count as external ones, want 1", used)
+	}
+}
+
+// filtered are machines that note their firewall rules.
+type filtered struct {
+	Records
+	rules map[string][]Ingress
+}
+
+func (f *filtered) Filter(_ context.Context, rules map[string][]Ingress) { f.rules = rules }
+
+// Source: the discovery document's Firewall.priority and sourceTags.
+func TestMachinesGetTheirRulesInOrder(t *testing.T) {
+	machines := new(filtered)
+	s, url := serve(t, Config{Machines: machines})
+	c := computeClient(t, url)
+	addNetwork(t, c)
+	for _, name := range []string{"web", "other"} {
+		instance := newInstance(name)
+		instance.Tags = &compute.Tags{Items: []string{name}}
+		op, err := c.Instances.Insert(project, zone, instance).Do()
+		done(t, c, op, err)
+	}
+	for name, flags := range map[string]string{"a": "--allow tcp:3 --source-tags web", "b": "--action deny --rules tcp:2",
+		"c": "--allow tcp:1 --priority 5", "d": "--allow tcp:4 --direction EGRESS"} {
+		asOwner(t, s, "gcloud compute firewall-rules create "+name+" --project demo-project --network ecs "+flags)
+	}
+	var got []string
+	for _, rule := range machines.rules["other"] {
+		got = append(got, fmt.Sprint(rule.Deny, rule.Protocols[0].Ports, rule.Ranges, rule.Peers))
+	}
+	if want := []string{"false [1] [0.0.0.0/0] []", "true [2] [0.0.0.0/0] []", "false [3] [] [10.1.0.2]"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

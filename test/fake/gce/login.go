@@ -35,7 +35,8 @@ func (s *Server) checkQuotaProject(api string, c *call) *apiError {
 	}
 	if project == s.config.Project {
 		fault := statusf(http.StatusForbidden, "PERMISSION_DENIED", "Caller does not have required permission to use project %s. "+
-			"Grant the caller the roles/serviceusage.serviceUsageConsumer role, or a custom role with the serviceusage.services.use permission.", project)
+			"Grant the caller the roles/serviceusage.serviceUsageConsumer role, "+
+			"or a custom role with the serviceusage.services.use permission.", project)
 		fault.Details = errorInfo("USER_PROJECT_DENIED", api, project)
 		return fault
 	}

@@ -102,7 +102,9 @@ func (s *Server) instanceNeeds(c *call, on string) []need {
 		properties, _ := template.body["properties"].(map[string]any)
 		setDefaults(instance, properties)
 	}
-	for _, field := range [][2]string{{"labels", "setLabels"}, {"tags", "setTags"}, {"metadata", "setMetadata"}, {"serviceAccounts", "setServiceAccount"}} {
+	setters := [][2]string{{"labels", "setLabels"}, {"tags", "setTags"}, {"metadata", "setMetadata"},
+		{"serviceAccounts", "setServiceAccount"}}
+	for _, field := range setters {
 		if instance[field[0]] != nil {
 			all = append(all, needOn("compute.instances."+field[1], on))
 		}

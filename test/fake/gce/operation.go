@@ -78,6 +78,7 @@ func (s *Server) run(op *operation, slow func(context.Context) error, effect fun
 	s.mu.Lock()
 	fault := effect(err)
 	s.mu.Unlock()
+	s.refilter(s.ctx)
 	if err := s.rebalance(s.ctx); err != nil && fault == nil {
 		fault = failed(err)
 	}

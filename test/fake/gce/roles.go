@@ -27,7 +27,8 @@ var roles = map[string][]string{
 		"firewalls *", "networks get list updatePolicy", "subnetworks get list", "routers get list",
 		"regionBackendServices list", "instances list getEffectiveFirewalls"),
 	"roles/compute.networkUser": permissions("compute", "projects get", "regions *", "zones *", "firewalls get list", "routers get list",
-		"addresses get list createInternal deleteInternal useInternal", "networks get list use useExternalIp", "subnetworks get list use useExternalIp"),
+		"addresses get list createInternal deleteInternal useInternal",
+		"networks get list use useExternalIp", "subnetworks get list use useExternalIp"),
 	"roles/compute.imageUser": permissions("compute", "images get getFromFamily list useReadOnly"),
 
 	"roles/iam.serviceAccountUser":            permissions("iam", "serviceAccounts actAs get list"),

@@ -73,6 +73,7 @@ type Server struct {
 
 	balance   sync.Mutex        // held while load balancers are changed
 	balancers map[string]string // what the machines were told of each, by the forwarding rule's path
+	filtering sync.Mutex        // held while the machines' firewalls are changed
 
 	mu         sync.Mutex
 	resources  map[string]*record    // by path: projects/P/zones/Z/instances/N

@@ -72,6 +72,7 @@ type instance struct {
 	machine *container.Machine
 	address string
 	guest   *metadata.Server
+	filter  string // the script that has set its firewall since it booted
 }
 
 // New makes the network and the image of the machines, which takes about a minute if there is

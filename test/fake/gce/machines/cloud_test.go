@@ -29,8 +29,8 @@ systemd-run --unit=web perl -MIO::Socket::INET -e '
 		if (open my $f, "<", "/run/w/$p") { print $c "HTTP/1.0 200 OK\r\n\r\n", <$f> } else { print $c "HTTP/1.0 404 Not Found\r\n\r\n" } close $c }'
 `
 
-// TestMachinesOfInstances has two instances behind a forwarding rule, and takes one away.
-func TestMachinesOfInstances(t *testing.T) {
+func newCloud(t *testing.T) *Cloud {
+	t.Helper()
 	c, err := New(t.Context(), Config{Project: "p", ProjectNumber: 7, Log: func(line string) { t.Log(line) }})
 	if err != nil {
 		t.Fatal(err)
@@ -41,21 +41,31 @@ func TestMachinesOfInstances(t *testing.T) {
 		}
 	})
 	c.Serve(http.NotFoundHandler())
+	return c
+}
+
+// start boots a machine that runs script.
+func start(t *testing.T, c *Cloud, name string) *compute.Instance {
+	t.Helper()
+	text := fmt.Sprintf(script, c.Endpoint())
+	i := &compute.Instance{Name: name, Id: 1, Zone: "zones/europe-west1-b", NetworkInterfaces: []*compute.NetworkInterface{{}},
+		Metadata:   &compute.Metadata{Items: []*compute.MetadataItems{{Key: "startup-script", Value: &text}}},
+		Scheduling: &compute.Scheduling{ProvisioningModel: "SPOT"}}
+	if err := c.Start(t.Context(), i); err != nil {
+		t.Fatal(err)
+	}
+	return i
+}
+
+// TestMachinesOfInstances has two instances behind a forwarding rule, and takes one away.
+func TestMachinesOfInstances(t *testing.T) {
+	c := newCloud(t)
 	b := &gcefake.Balancer{
 		Rule: &compute.ForwardingRule{Name: "rule", IPAddress: c.ExternalAddresses()[0], Ports: []string{"80"}},
 		Check: &compute.HealthCheck{CheckIntervalSec: 1, TimeoutSec: 1, HealthyThreshold: 1, UnhealthyThreshold: 2,
 			HttpHealthCheck: &compute.HTTPHealthCheck{Port: 80, RequestPath: "/healthz"}},
 	}
-	text := fmt.Sprintf(script, c.Endpoint())
-	for _, name := range []string{"one", "two"} {
-		i := &compute.Instance{Name: name, Id: 1, Zone: "zones/europe-west1-b", NetworkInterfaces: []*compute.NetworkInterface{{}},
-			Metadata:   &compute.Metadata{Items: []*compute.MetadataItems{{Key: "startup-script", Value: &text}}},
-			Scheduling: &compute.Scheduling{ProvisioningModel: "SPOT"}}
-		if err := c.Start(t.Context(), i); err != nil {
-			t.Fatal(err)
-		}
-		b.Instances = append(b.Instances, i)
-	}
+	b.Instances = []*compute.Instance{start(t, c, "one"), start(t, c, "two")}
 	if err := c.Balance(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}

@@ -30,6 +30,9 @@ func (c *Cloud) Start(ctx context.Context, i *compute.Instance) error {
 	}
 	i.NetworkInterfaces[0].NetworkIP = one.address
 	c.config.Log(fmt.Sprintf("%s starts in %s with the address %s", i.Name, path.Base(i.Zone), one.address))
+	c.mu.Lock()
+	one.filter = ""
+	c.mu.Unlock()
 	return one.machine.On(ctx)
 }
 
