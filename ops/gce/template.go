@@ -15,6 +15,7 @@ import (
 	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/gce"
+	"ecs/internal/lazy"
 )
 
 //go:embed startup.sh
@@ -96,6 +97,10 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	return &compute.InstanceTemplate{Name: d.named(of.role + "-" + hash), Description: d.mark(), Properties: p}, nil
 }
 
+// immovable matches H4D, bare metal, Z3 with more than 18 TiB of local SSD, and Z4D with more than 42 TiB:
+// https://docs.cloud.google.com/compute/docs/instances/live-migration-process#limitations
+var immovable = lazy.Regexp(`^h4d-|-metal$|^z3-highmem-(88|88-highlssd|176.*)$|^z4d-highmem-(192-highlssd|384.*)$`)
+
 // scheduling lets Google move instances to other hosts while they run. That pauses them for
 // much less than the 10 s of a lease. Only agents may be Spot machines: Google deletes
 // those at any time, after a notice.
@@ -106,7 +111,7 @@ func (d *Deployment) scheduling(role string) *compute.Scheduling {
 			PreemptionNoticeDuration: &compute.Duration{Seconds: gce.NoticeSeconds}}
 	}
 	yes, maintenance := true, "MIGRATE"
-	if d.gpus { // Google can't move these, and refuses the instance otherwise
+	if d.gpus || immovable().MatchString(d.MachineType) { // Google can't move these, and refuses the instance otherwise
 		maintenance = "TERMINATE"
 	}
 	return &compute.Scheduling{ProvisioningModel: "STANDARD", OnHostMaintenance: maintenance, AutomaticRestart: &yes}

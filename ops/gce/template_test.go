@@ -86,3 +86,19 @@ func TestSpotMachinesGetTheLongerNoticeAndKnowIt(t *testing.T) {
 		}
 	}
 }
+
+// The source is "Limitations" in https://docs.cloud.google.com/compute/docs/instances/setting-vm-host-options,
+// with the sizes of the disks in https://docs.cloud.google.com/compute/docs/storage-optimized-machines.
+func TestMachinesThatCannotMigrateAreStopped(t *testing.T) {
+	for want, machineTypes := range map[string]string{
+		"TERMINATE": "h4d-standard-192 c3-highcpu-192-metal z3-highmem-88 z3-highmem-88-highlssd z3-highmem-176 " +
+			"z3-highmem-176-standardlssd z4d-highmem-192-highlssd z4d-highmem-384-standardlssd",
+		"MIGRATE": "e2-standard-2 c3-standard-176 z3-highmem-88-standardlssd z3-highmem-44-highlssd z4d-highmem-192-standardlssd",
+	} {
+		for machineType := range strings.FieldsSeq(machineTypes) {
+			if got := (&Deployment{MachineType: machineType}).scheduling(roleControl).OnHostMaintenance; got != want {
+				t.Errorf("%s: got %s, want %s", machineType, got, want)
+			}
+		}
+	}
+}
