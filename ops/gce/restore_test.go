@@ -288,3 +288,27 @@ func TestARestoreNamesImagesThatHaveLostLayers(t *testing.T) {
 		t.Errorf("got %+v", r.Layers)
 	}
 }
+
+func TestARestoreReplacesTheMachineWhoseScriptHasFailed(t *testing.T) {
+	c := newLostCluster(t)
+	c.lose(roleAgent)
+	c.d.Setup.Script = c.d.Path + ".sh"
+	writeScript(t, c.d, "#!/bin/false")
+	_, err := c.restore(t.Context(), "", time.Minute, false)
+	wantError(t, err, "exit status 1", "run `ecsctl dep restore")
+
+	writeScript(t, c.d, "#!/bin/true")
+	c.boot(nil)
+	_, err = c.restore(t.Context(), "", time.Minute, false)
+	c.must(err)
+	scale, err := c.m.Scale(t.Context())
+	c.must(err)
+	agents, err := c.m.project.Compute.InstanceTemplates.Get(c.d.Project, scale.Template).Do()
+	c.must(err)
+	c.must(c.d.Setup.load(c.d.Image))
+	for _, i := range append(c.Instances(), &compute.Instance{Name: "a new agent", Metadata: agents.Properties.Metadata}) {
+		if got := (&simulated{Instance: i}).attribute(attributeScript); got != c.d.Setup.object() {
+			t.Errorf("%s has the script %s, want the corrected one", i.Name, got)
+		}
+	}
+}

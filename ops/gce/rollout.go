@@ -35,7 +35,9 @@ func (h *Halt) summary() *ScalerError {
 	if h == nil {
 		return nil
 	}
-	return &ScalerError{Time: h.Time, Text: "the upgrade has stopped, because the setup of " + h.Failure.Machine + " has failed"}
+	text := fmt.Sprintf("the upgrade has stopped at %s. `ecsctl dep inspect` shows why, and "+
+		"`ecsctl dep upgrade` continues", h.Failure.Machine)
+	return &ScalerError{Time: h.Time, Text: text}
 }
 
 // inUse returns the template of new agents.
@@ -57,8 +59,13 @@ func (s *Scale) least() int {
 // rollOut changes the template, or begins another attempt with the same one.
 func (s *Scale) rollOut(template string, setup Setup) {
 	from := s.inUse()
-	if s.Rollout != nil && from == template && s.Halt == nil {
-		return
+	if s.Rollout != nil && s.Halt == nil {
+		switch template {
+		case s.Template: // The rollout goes on.
+			return
+		case s.Rollout.From: // It is reverted, so its own template is nothing to fall back on.
+			from = template
+		}
 	}
 	s.Template, s.Rollout, s.Halt = template, nil, nil
 	if from != template && (setup.GVisor || setup.Script != "") {

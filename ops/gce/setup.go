@@ -44,7 +44,7 @@ func (s *Setup) locate(folder string) error {
 	return nil
 }
 
-// withoutGVisor matches Google's images whose distribution has no runsc with the flags that ECS needs.
+// withoutGVisor matches Google's images whose distribution has no runsc, or one from 2022 that is too old.
 var withoutGVisor = lazy.Regexp(`projects/(debian|ubuntu-os(-pro)?)-cloud/.*/(debian-12|ubuntu-[a-z-]*2204)`)
 
 // load reads the script, and checks that the setup can work on the image. Only the commands that make
@@ -56,7 +56,7 @@ func (s *Setup) load(image string) (err error) {
 		}
 	} else if s.GVisor && withoutGVisor().MatchString(image) {
 		return fmt.Errorf("gvisor: the image %s offers no runsc that works with ECS. "+
-			"Use Debian 13, which is the default, or install runsc with a setup_script or in an image of your own", image)
+			"Use Debian 13, which is the default, or install runsc with a setup_script or in your own image", image)
 	}
 	return nil
 }

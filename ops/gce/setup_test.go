@@ -1,12 +1,16 @@
 package gce
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+	"google.golang.org/api/compute/v1"
+
+	gcefake "ecs/test/fake/gce"
 )
 
 func writeScript(t *testing.T, d *Deployment, text string) {
@@ -14,6 +18,16 @@ func writeScript(t *testing.T, d *Deployment, text string) {
 	if err := os.WriteFile(d.Setup.Script, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// falseScripts are records of machines, on which the script #!/bin/false fails.
+type falseScripts struct{ gcefake.Records }
+
+func (falseScripts) Console(_ context.Context, i *compute.Instance) (string, error) {
+	if (&simulated{Instance: i}).attribute(attributeScript) != (&Setup{text: []byte("#!/bin/false")}).object() {
+		return "", nil
+	}
+	return fmt.Sprintf("ecs: setup %d failed: exit status 1\n", i.Id), nil
 }
 
 func TestScriptsAreReadAsEditorsSaveThem(t *testing.T) {

@@ -20,7 +20,8 @@ say() { echo "ecs: $*" >&2; }
 # from the serial port, which keeps only its last lines. Google's runner ends at a very long line.
 fail() {
 	while :; do
-		tail -c 8000 "$log" | tr '\r' '\n' | grep -a . | tail -n 20 | cut -b -300 | sed "s/^/ecs: setup $id output: /" >&2 || :
+		tail -c 8000 "$log" | tr '\r' '\n' | grep -a . | tail -n 20 | cut -b -300 |
+			sed "s/^/ecs: setup $id output: /" >&2 || :
 		say "setup $id failed: $1"
 		sleep 300
 	done
@@ -59,8 +60,9 @@ install() { dpkg --configure -a && apt update && apt install --install-recommend
 
 # logind may delay a reboot that was asked for.
 rebooting() {
+	local logind=(org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager)
 	[ "$(systemctl is-system-running)" = stopping ] ||
-		[ "$(busctl get-property org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager PreparingForShutdown)" = 'b true' ]
+		[ "$(busctl get-property "${logind[@]}" PreparingForShutdown)" = 'b true' ]
 } 2>/dev/null
 
 # run_script: a script that reboots the machine runs again afterwards. Its output goes to a file, because
@@ -68,10 +70,12 @@ rebooting() {
 run_script() {
 	local status=0 began
 	again "download the setup script" download "$script" "$setup/script"
-	sha256sum --check --status <<<"${script##*/}  $setup/script" || fail "gs://$bucket/$script was changed after its upload"
+	sha256sum --check --status <<<"${script##*/}  $setup/script" ||
+		fail "gs://$bucket/$script was changed after its upload"
 	chmod 700 "$setup/script"
 	echo >>"$setup/reboots"
-	[ "$(wc -l <"$setup/reboots")" -le 4 ] || fail "the script has rebooted the machine 4 times: it must skip the steps that are done"
+	[ "$(wc -l <"$setup/reboots")" -le 4 ] ||
+		fail "the script has rebooted the machine 4 times: it must skip the steps that are done"
 	began=$SECONDS
 	HOME=/root ECS_ROLE=$role timeout --kill-after 10 $limit "$setup/script" </dev/null >"$log" 2>&1 || status=$?
 	if rebooting; then exit; fi
@@ -91,6 +95,16 @@ try_gvisor() {
 		sleep 1
 	done
 	timeout 120 docker run --rm --runtime runsc ecs-gvisor-check /ecsctl version && docker rmi ecs-gvisor-check
+}
+
+set_up_gvisor() {
+	local wanted='runsc (>= 0.0~20230807)' # that of Debian 12 is too old, and Ubuntu 22.04 has none
+	local remedy='use Debian 13, or install a current runsc in the setup script'
+	if ! command -v runsc >/dev/null; then
+		apt satisfy --simulate "$wanted" >"$log" 2>&1 || fail "the image offers no runsc that works with ECS: $remedy"
+		again "install gVisor" apt satisfy "$wanted"
+	fi
+	try_gvisor >"$log" 2>&1 || fail "gVisor does not work: $remedy"
 }
 
 if ! command -v curl >/dev/null; then again "install curl" install curl ca-certificates; fi
@@ -138,16 +152,11 @@ if [ "$(cat "$installed" 2>/dev/null)" != "$packages" ]; then
 fi
 
 if [ -n "$setup" ]; then
-	timeout 120 systemctl start docker >"$log" 2>&1 || { journalctl --identifier dockerd --output cat --lines 20 >>"$log" || :; fail "Docker Engine does not start"; }
-	if [ "$gvisor" = true ]; then
-		if ! command -v runsc >/dev/null; then
-			# That of Debian 12 is too old, and Ubuntu 22.04 has none.
-			wanted='runsc (>= 0.0~20230807)'
-			apt satisfy --simulate "$wanted" >"$log" 2>&1 || fail "the image offers no runsc that works with ECS: use Debian 13, or install runsc in the setup script"
-			again "install gVisor" apt satisfy "$wanted"
-		fi
-		try_gvisor >"$log" 2>&1 || fail "gVisor does not work: use Debian 13, or install a newer runsc in the setup script"
+	if ! timeout 120 systemctl start docker >"$log" 2>&1; then
+		journalctl --identifier dockerd --output cat --lines 20 >>"$log" || :
+		fail "Docker Engine does not start"
 	fi
+	if [ "$gvisor" = true ]; then set_up_gvisor; fi
 	touch "$setup/done"
 	sync
 	say "setup $id is done"

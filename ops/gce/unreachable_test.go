@@ -14,7 +14,8 @@ import (
 const firstZone = "europe-west1-b"
 
 func roomyCloud(t *testing.T) *cloud {
-	return newCloud(t, gcefake.Config{Quotas: map[string]float64{"IN_USE_ADDRESSES": 30, "SSD_TOTAL_GB": 2000, "NETWORKS": 10, "CPUS": 60, "CPUS_ALL_REGIONS": 60}})
+	return newCloud(t, gcefake.Config{Machines: falseScripts{},
+		Quotas: map[string]float64{"IN_USE_ADDRESSES": 30, "SSD_TOTAL_GB": 2000, "NETWORKS": 10, "CPUS": 60, "CPUS_ALL_REGIONS": 60}})
 }
 
 // soon returns a context that ends long before requests to an unreachable zone are given up.

@@ -83,7 +83,10 @@ func checkDeployment(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	if err := m.AwaitNodes(ctx, client); err != nil {
+	err = m.AwaitNodes(ctx, client)
+	if _, failed := errors.AsType[*gce.SetupFailure](err); failed {
+		return fmt.Errorf("%w. Then run this command again to finish", err)
+	} else if err != nil {
 		return err
 	}
 	if err := finish(ctx, client); err != nil {
