@@ -146,7 +146,7 @@ func (pf *preflight) checkPermissions(ctx context.Context) {
 	lacking, _ := pf.project.lacks(ctx, pf.needs...) // without an answer, nothing is certain
 	byRole := map[string][]string{}
 	for _, permission := range lacking {
-		role := pf.d.roleFor(permission)
+		role := roleFor(pf.d, permission)
 		byRole[role] = append(byRole[role], permission)
 	}
 	for _, role := range slices.Sorted(maps.Keys(byRole)) {

@@ -51,7 +51,7 @@ func (p *project) remedy(f *Fault) string {
 		return "Sign in again: " + signIn + ". If GOOGLE_APPLICATION_CREDENTIALS is set, replace the file that it names instead"
 	case f.status == http.StatusForbidden:
 		for _, name := range permission().FindAllString(f.Reason, -1) {
-			if role := p.d.roleFor(name); role != "" {
+			if role := roleFor(p.d, name); role != "" {
 				return p.howToGrant(role)
 			}
 		}

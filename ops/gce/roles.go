@@ -19,7 +19,7 @@ var operatorRoles = []struct{ role, prefixes string }{
 }
 
 // roleFor returns the role that gives a permission to the person who deploys, or "".
-func (d *Deployment) roleFor(permission string) string {
+func roleFor(d *Deployment, permission string) string {
 	for _, r := range operatorRoles {
 		for prefix := range strings.FieldsSeq(r.prefixes) {
 			if !strings.HasPrefix(permission, prefix) {
