@@ -188,8 +188,8 @@ func TestTheOwnerOfASharedVPCIsToldWhatToDo(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	c.stepScaler(d) // this error is older than the wait
 	waiting := c.manager(d)
+	c.must(waiting.store.setScalerError(ctx, &ScalerError{Text: "an error from before the wait", Lasting: true}))
 	waiting.project.tell = func(string) { c.stepScaler(d) }
 	err = waiting.AwaitSubnet(ctx)
 	wantError(t, err, "scaler cannot add machines", "--member serviceAccount:ecs-control@")
