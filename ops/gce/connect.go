@@ -151,7 +151,7 @@ func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Endpo
 		}
 		if all, _ := m.Instances(ctx); !formed(all) { // Endpoint handles an error of the list
 			if failed := m.setups.failures(ctx, all); len(failed) > 0 {
-				return Endpoint{}, m.d.giveUp(failed[0], "create")
+				return Endpoint{}, giveUp(m.d, failed[0], "create")
 			}
 		}
 		if ctx.Err() == nil {

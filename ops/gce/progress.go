@@ -56,7 +56,7 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 			state = err.Error()
 		}
 		if c.failure != nil {
-			return "", false, m.d.giveUp(c.failure, "upgrade")
+			return "", false, giveUp(m.d, c.failure, "upgrade")
 		}
 		if err != nil || c.done() {
 			return c.String(), true, err
@@ -172,7 +172,7 @@ func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
 			return "", false, err
 		}
 		if f := m.setups.firstFailure(ctx, all, view.agents); f != nil {
-			return "", false, m.d.giveUp(f, "upgrade")
+			return "", false, giveUp(m.d, f, "upgrade")
 		}
 		ready, votes := 0, view.votes()
 		for _, i := range all {

@@ -78,7 +78,7 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 	old := slices.DeleteFunc(slices.Clone(controls), func(i *Instance) bool { return i.madeFrom(r.template) })
 	made := slices.DeleteFunc(slices.Clone(controls), func(i *Instance) bool { return !i.madeFrom(r.template) })
 	if f := r.setups.firstFailure(ctx, made, view.agents); f != nil {
-		return "", r.d.giveUp(f, "upgrade")
+		return "", giveUp(r.d, f, "upgrade")
 	}
 	for _, i := range made {
 		// Only the agent can tell whether the setup has left a machine that runs tasks.

@@ -202,7 +202,7 @@ func (r *Restoration) send(ctx context.Context, within time.Duration) error {
 		return fmt.Sprintf("waiting until %s has %s", name, goal), false, err
 	})
 	if failure, ok := errors.AsType[*SetupFailure](err); ok {
-		return m.d.giveUp(failure, "restore")
+		return giveUp(m.d, failure, "restore")
 	}
 	i := withName(r.existing, name)
 	if err == nil || ctx.Err() != nil || i == nil {

@@ -15,6 +15,7 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
+	"ecs/test/harness/scale"
 )
 
 // The simulated machines understand these scripts. Any other succeeds.
@@ -215,7 +216,10 @@ func TestABrokenScriptStopsAtTheFirstControlNode(t *testing.T) {
 }
 
 func TestABrokenScriptLeavesTheAgentsAsTheyWere(t *testing.T) {
-	for broken, next := range map[string]string{failsOnAgents: "good", failsInOneZone: "corrected", hangsOnAgents: "good"} {
+	// Each broken script is followed by the one before it, or by a corrected one.
+	scripts := [][2]string{{failsOnAgents, "good"}, {failsInOneZone, "corrected"}, {hangsOnAgents, "good"}}
+	for _, pair := range scripts[:scale.Of(2, 3)] {
+		broken, next := pair[0], pair[1]
 		t.Run(broken, func(t *testing.T) {
 			withScript(t, 7, func(s *scripted) {
 				s.succeeds("good", s.create)
@@ -234,6 +238,7 @@ func TestABrokenScriptLeavesTheAgentsAsTheyWere(t *testing.T) {
 				_, before := s.agents()
 				s.lose(roleAgent)
 				s.await("4 working agents after a preemption", all)
+				time.Sleep(4 * time.Minute) // simulated time, in which the scaler must do nothing more
 				if _, made := s.agents(); made != before+1 {
 					t.Errorf("%d machines were made for one that was lost", made-before)
 				}

@@ -31,7 +31,7 @@ func (f *SetupFailure) Error() string {
 }
 
 // giveUp adds to the failure of a setup which command continues afterwards.
-func (d *Deployment) giveUp(failure error, command string) error {
+func giveUp(d *Deployment, failure error, command string) error {
 	return fmt.Errorf("%w\nCorrect the cause, and run `ecsctl dep %s %s`, which replaces the failed machines", failure, command, d.Path)
 }
 
