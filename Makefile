@@ -67,6 +67,13 @@ demo-gce: ## show the life of a cluster on Google Compute Engine, with a fake of
 	$(GO) build -o bin/tools/ ./test/system/gce
 	bin/tools/gce $(DEMO_GCE)
 
+# This target must work on macOS too, so it calls none of the scripts. The program reads PROJECT and the other
+# variables from its environment, where make puts those of its command line.
+.PHONY: test-gce
+test-gce: ## run the life of a small cluster on real Google Cloud, which costs money (PROJECT=id; without it, all variables are listed)
+	$(GO) build -o bin/tools/ ./test/system/gce/test-gce
+	@bin/tools/test-gce
+
 # Flags of `go test` for both tiers, for example TEST='-count 1' to ignore cached results.
 TEST ?=
 

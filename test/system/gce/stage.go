@@ -1,18 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/docker/docker/client"
@@ -21,76 +15,50 @@ import (
 	"ecs/test/fake/gce/machines"
 	"ecs/test/harness/machine/container"
 	"ecs/test/images"
+	"ecs/test/system/gce/life"
 )
 
 const (
 	project       = "demo-project"
 	projectNumber = 123456789012
 	region        = "europe-west1"
-	oldVersion    = "1.0"
-	newVersion    = "1.1"
 )
 
-// stage is all that a person has who makes a cluster on Google Cloud: packages, ecsctl, a
-// deployment.json, and a project, which is a fake here.
+// stage is a fake of a project, with real machines.
 type stage struct {
-	root     string    // of the source code
-	out      io.Writer // for people
-	began    time.Time
-	dir      string
-	cloud    *machines.Cloud
-	fake     *gcefake.Server
-	packages string   // the directory with those that the cluster runs
-	env      []string // of ecsctl: what `ecsctl dep create` has printed to export
+	dir   string
+	cloud *machines.Cloud
+	fake  *gcefake.Server
 }
 
-// newStage builds the packages and prepares the fake. end has to be called, unless there is
-// an error.
-func newStage(ctx context.Context, root string, out io.Writer) (s *stage, err error) {
-	s = &stage{root: root, out: out, began: time.Now()}
+// newStage starts a fake in which the operator has these roles, or is the owner without any. end has to be called,
+// unless there is an error.
+func newStage(ctx context.Context, log func(string), roles ...string) (_ *stage, err error) {
+	s := &stage{}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.end())
 		}
 	}()
 	if s.dir, err = os.MkdirTemp("", "demo-gce-"); err != nil {
-		return s, err
+		return nil, err
 	}
-	built := make(chan error, 1)
-	go func() { built <- s.build(ctx, "old", oldVersion) }()
-	err = s.openCloud(ctx)
-	if err = errors.Join(err, <-built); err != nil {
-		return s, err
-	}
-	if err = s.unpackProgram(ctx); err != nil {
-		return s, err
-	}
-	text, err := json.Marshal(map[string]any{"project": project, "region": region, "number_of_nodes": 3, "spot": true})
-	if err != nil {
-		return s, err
-	}
-	return s, os.WriteFile(s.deployment(), text, 0o600)
-}
-
-func (s *stage) deployment() string { return filepath.Join(s.dir, "deployment.json") }
-
-func (s *stage) openCloud(ctx context.Context) error {
 	file, err := saveImages(ctx, s.dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.cloud, err = machines.New(ctx, machines.Config{Project: project, ProjectNumber: projectNumber, Images: file,
-		Log: func(line string) { s.say("(%s)", line) }})
+	cloud, err := machines.New(ctx, machines.Config{Project: project, ProjectNumber: projectNumber, Images: file, Log: log})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.fake, err = gcefake.New(gcefake.Config{Project: project, ProjectNumber: projectNumber, Machines: s.cloud, Certs: s.cloud.Certs(),
-		ExternalAddresses: s.cloud.ExternalAddresses()})
+	s.cloud = cloud
+	s.fake, err = gcefake.New(gcefake.Config{Project: project, ProjectNumber: projectNumber, OperatorRoles: roles,
+		Machines: cloud, Certs: cloud.Certs(), ExternalAddresses: cloud.ExternalAddresses()})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.cloud.Serve(s.fake)
-	return nil
+	cloud.Serve(s.fake)
+	return s, nil
 }
 
 // saveImages gives a file for docker load with the image of the tasks.
@@ -108,28 +76,17 @@ func saveImages(ctx context.Context, dir string) (string, error) {
 	return file, err
 }
 
-// build makes packages with a version of their own in a folder of the stage.
-func (s *stage) build(ctx context.Context, folder, version string) error {
-	cmd := exec.CommandContext(ctx, "nice", "ops/package/dist", filepath.Join(s.dir, folder), runtime.GOARCH)
-	cmd.Dir = s.root
-	cmd.Env = append(os.Environ(), "VERSION="+version, "ONLY=deb")
-	// With all that the script has started, which removes its files then.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the packages: %w\n%s", err, out)
-	}
-	return nil
+// options are those of a cluster with a network of its own. ECS_GOOGLE_ENDPOINT must name the fake when they are used.
+func (s *stage) options(root, dir string, out io.Writer) life.Options {
+	return life.Options{Root: root, Dir: dir, Out: out, Timeout: time.Hour, Image: images.Busybox,
+		Project: project, Region: region, Spot: true, Explain: s.explain}
 }
 
-// unpackProgram takes ecsctl out of its package.
-func (s *stage) unpackProgram(ctx context.Context) error {
-	found, err := filepath.Glob(filepath.Join(s.dir, "old", "ecsctl_*.deb"))
-	if err != nil || len(found) != 1 {
-		return fmt.Errorf("got the packages %v, %w, want one of ecsctl", found, err)
-	}
-	if out, err := exec.CommandContext(ctx, "dpkg-deb", "--extract", found[0], filepath.Join(s.dir, "program")).CombinedOutput(); err != nil {
-		return fmt.Errorf("unpack ecsctl: %w: %s", err, out)
+// check returns what only the fake knows after a life: whether the project is as empty as it was at first, and
+// whether Google would have refused a request.
+func (s *stage) check() error {
+	if wrong := append(s.fake.Leftovers(), s.fake.Violations()...); len(wrong) > 0 {
+		return errors.New("the fake has found leftovers or malformed requests:\n" + strings.Join(wrong, "\n"))
 	}
 	return nil
 }
@@ -149,38 +106,14 @@ func (s *stage) end() error {
 	return errors.Join(errs...)
 }
 
-// explain prints what the machines have logged, after a failure.
-func (s *stage) explain() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	s.say("The log of the load balancer:\n%s", s.cloud.Trouble())
+// explain prints the logs that Google's APIs do not have, after a failure.
+func (s *stage) explain(ctx context.Context, c *life.Cluster) {
+	c.Say("The log of the load balancer:\n%s", s.cloud.Trouble())
 	for _, i := range s.fake.Instances() {
 		if m := s.cloud.Machine(i.Name); m != nil {
-			out, err := m.Run(ctx, "journalctl --no-pager --lines 30 --identifier google_metadata_script_runner; journalctl --no-pager --lines 50 --unit 'ecs-*'")
-			s.say("The log of %s (%v):\n%s", i.Name, err, out)
+			out, err := m.Run(ctx, "journalctl --no-pager --lines 30 --identifier google_metadata_script_runner; "+
+				"journalctl --no-pager --lines 50 --unit 'ecs-*'")
+			c.Say("The log of %s (%v):\n%s", i.Name, err, out)
 		}
 	}
-}
-
-// say prints a line with the time since the beginning.
-func (s *stage) say(format string, args ...any) {
-	fmt.Fprintf(s.out, "%5.0f s  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
-}
-
-// ecsctl runs it as a person does, shows what it prints, and gives its standard output.
-func (s *stage) ecsctl(ctx context.Context, args ...string) (string, error) {
-	s.say("$ ecsctl %s", strings.Join(args, " "))
-	cmd := exec.CommandContext(ctx, filepath.Join(s.dir, "program/usr/bin/ecsctl"), args...)
-	// It removes nothing half: the first signal asks it to end.
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = 10 * time.Second
-	cmd.Dir = s.dir
-	cmd.Env = append(os.Environ(), "ECS_GOOGLE_ENDPOINT="+s.cloud.Endpoint())
-	cmd.Env = append(cmd.Env, s.env...)
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(&out, s.out), s.out
-	if err := cmd.Run(); err != nil {
-		return out.String(), fmt.Errorf("ecsctl %s: %w", strings.Join(args, " "), err)
-	}
-	return out.String(), nil
 }

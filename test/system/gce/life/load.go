@@ -1,21 +1,18 @@
-package main
+package life
 
 import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"crypto/x509"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"ecs/proto/api"
-	"ecs/test/images"
 )
 
 const (
@@ -25,14 +22,15 @@ const (
 	answerWithin = 5 * time.Minute
 )
 
-// load has callers at the cluster's public address. One kind runs one task after the other with
+// load has callers at the cluster's address. One kind runs one task after the other with
 // the Go client; the other sends single requests, each over a new connection, and never
 // repeats one.
 type load struct {
 	client *api.Client
 	plain  *http.Client
 	url    string
-	stop   context.CancelFunc
+	image  string
+	stop   chan struct{}
 	ended  sync.WaitGroup
 
 	mu              sync.Mutex
@@ -40,46 +38,37 @@ type load struct {
 	errs            []error
 }
 
-// exported returns a variable that `ecsctl dep create` has printed to export.
-func (s *stage) exported(name string) string {
-	for _, one := range s.env {
-		if value, is := strings.CutPrefix(one, name+"="); is {
-			return value
-		}
-	}
-	return ""
-}
-
-// connect returns a client of the cluster, which the caller closes, and the authority that it trusts.
-func (s *stage) connect() (*api.Client, *x509.CertPool, error) {
-	text, err := os.ReadFile(s.exported("ECS_CA_CERT"))
+// UnderLoad does something while callers use the cluster, none of whom may notice.
+func (c *Cluster) UnderLoad(ctx context.Context, do func() error) error {
+	l, err := c.startLoad(ctx)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the cluster's authority: %w", err)
+		return err
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(text)
-	client, err := api.New([]string{s.exported("ECS_ENDPOINT")}, s.exported("ECS_KEY"), s.exported("ECS_SECRET"), api.WithRoots(roots))
-	return client, roots, err
+	err = guarded(do)
+	said, failed := l.finish()
+	c.Say("Meanwhile: %s", said)
+	return errors.Join(err, failed)
 }
 
 // startLoad begins the load, which finish ends.
-func (s *stage) startLoad(ctx context.Context) (*load, error) {
-	client, roots, err := s.connect()
+func (c *Cluster) startLoad(ctx context.Context) (*load, error) {
+	roots, err := c.roots()
 	if err != nil {
 		return nil, err
 	}
-	l := &load{client: client, url: s.exported("ECS_ENDPOINT")}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.TLSClientConfig.RootCAs = roots
-	transport.DisableKeepAlives = true
+	client, err := c.Connect()
+	if err != nil {
+		return nil, err
+	}
+	l := &load{client: client, url: c.exported("ECS_ENDPOINT"), image: c.options.Image, stop: make(chan struct{})}
+	trust := &tls.Config{RootCAs: roots}
+	transport := &http.Transport{TLSClientConfig: trust, ForceAttemptHTTP2: true, DisableKeepAlives: true}
 	l.plain = &http.Client{Transport: transport, Timeout: 20 * time.Second}
-	ctx, l.stop = context.WithCancel(ctx)
+	key, secret := c.exported("ECS_KEY"), c.exported("ECS_SECRET")
 	for range callers {
 		l.ended.Go(func() { l.repeat(ctx, &l.tasks, l.task) })
 		l.ended.Go(func() {
-			l.repeat(ctx, &l.requests, func(ctx context.Context) error {
-				return l.request(ctx, s.exported("ECS_KEY"), s.exported("ECS_SECRET"))
-			})
+			l.repeat(ctx, &l.requests, func(ctx context.Context) error { return l.request(ctx, key, secret) })
 		})
 	}
 	return l, nil
@@ -87,17 +76,21 @@ func (s *stage) startLoad(ctx context.Context) (*load, error) {
 
 // repeat calls do until the load ends, which does not interrupt a call.
 func (l *load) repeat(ctx context.Context, count *int, do func(context.Context) error) {
-	for ctx.Err() == nil {
+	for {
 		began := time.Now()
-		err := do(context.WithoutCancel(ctx))
+		err := guarded(func() error { return do(ctx) })
 		l.mu.Lock()
 		*count++
 		if err != nil {
-			l.errs = append(l.errs, fmt.Errorf("begun at %s, failed after %s: %w", began.Format(time.TimeOnly), time.Since(began).Round(time.Millisecond), err))
+			took := time.Since(began).Round(time.Millisecond)
+			l.errs = append(l.errs, fmt.Errorf("begun at %s, failed after %s: %w", began.Format(time.TimeOnly), took, err))
 		}
 		l.mu.Unlock()
 		select {
 		case <-ctx.Done():
+			return
+		case <-l.stop:
+			return
 		case <-time.After(pause):
 		}
 	}
@@ -108,7 +101,7 @@ func (l *load) task(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	word := rand.Text()
-	t, err := l.client.Submit(ctx, api.TaskRequest{Image: images.Busybox, Command: []string{"sh", "-c", "sleep 1; echo " + word},
+	t, err := l.client.Submit(ctx, api.TaskRequest{Image: l.image, Command: []string{"sh", "-c", "sleep 1; echo " + word},
 		Timeouts: api.Timeouts{Queue: api.Duration(answerWithin)}}, api.SubmitOptions{Wait: 30 * time.Second})
 	if err == nil && !t.Finished() {
 		t, err = l.client.Wait(ctx, t.ID)
@@ -142,16 +135,13 @@ func (l *load) request(ctx context.Context, key, secret string) error {
 
 // finish ends the load, and gives what was done and all that went wrong.
 func (l *load) finish() (string, error) {
-	l.stop()
+	close(l.stop)
 	l.ended.Wait()
 	l.client.Close()
 	const shown = 20
 	failed := len(l.errs)
 	if failed > shown {
 		l.errs = append(l.errs[:shown], fmt.Errorf("and %d more", failed-shown))
-	}
-	if l.tasks == 0 || l.requests == 0 {
-		l.errs = append(l.errs, errors.New("the load has done nothing"))
 	}
 	return fmt.Sprintf("%d tasks and %d requests, %d failed", l.tasks, l.requests, failed), errors.Join(l.errs...)
 }
