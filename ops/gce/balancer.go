@@ -131,7 +131,8 @@ func (bp *blueprint) forwardingRule(ctx context.Context) *resource {
 		BackendService: d.regional("backendServices", d.Prefix())}
 	kind := "forwarding rule"
 	if d.Access.Internal {
-		kind, want.Network, want.Subnetwork = "internal forwarding rule", d.subnet.network, d.subnet.path()
+		// Google derives the network. To name it may take compute.networks.use, which a role on the subnet does not give.
+		kind, want.Subnetwork = "internal forwarding rule", d.subnet.path()
 		want.AllowGlobalAccess = true // for callers and VPN tunnels in other regions
 	}
 	first := *want

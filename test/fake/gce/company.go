@@ -93,7 +93,7 @@ func (c *company) isHost(path string) bool { return slices.Contains(c.hosts, pro
 
 // checkSharing refuses a reference to a host project, unless the resource is in that project or may
 // use its Shared VPC. Firewall rules, routers and subnets never may:
-// https://cloud.google.com/vpc/docs/shared-vpc#resources_that_can_be_attached
+// https://cloud.google.com/vpc/docs/shared-vpc ("Eligible resources")
 func (c *company) checkSharing(r *record, field, target string) *apiError {
 	if !c.isHost(target) || projectOf(r.path) == projectOf(target) {
 		return nil

@@ -228,7 +228,7 @@ func TestEffectiveFirewalls(t *testing.T) {
 }
 
 // Sources: the discovery document's Address, BackendService and ForwardingRule, and
-// https://cloud.google.com/load-balancing/docs/internal#shared_vpc_architecture
+// https://cloud.google.com/load-balancing/docs/internal#shared-vpc
 func TestInternalBalancer(t *testing.T) {
 	s, url := usableVPC(t)
 	c := computeClient(t, url)
@@ -253,13 +253,14 @@ func TestInternalBalancer(t *testing.T) {
 	must(c.RegionBackendServices.Insert(project, place, service).Do())
 
 	good := compute.ForwardingRule{Name: "rule", LoadBalancingScheme: "INTERNAL", Ports: []string{"443"}, AllowGlobalAccess: true,
-		Network: hostNetwork, Subnetwork: hostSubnet, IPAddress: here + "addresses/private", BackendService: here + "backendServices/service"}
+		Subnetwork: hostSubnet, IPAddress: here + "addresses/private", BackendService: here + "backendServices/service"}
 	for want, spoil := range map[string]func(*compute.ForwardingRule){
 		"scheme of the backend service":   func(r *compute.ForwardingRule) { r.LoadBalancingScheme = "EXTERNAL" },
 		"subnetwork must be specified":    func(r *compute.ForwardingRule) { r.Subnetwork = "" },
 		"an address of its subnetwork":    func(r *compute.ForwardingRule) { r.IPAddress = here + "addresses/public" },
 		"needs ports or allPorts":         func(r *compute.ForwardingRule) { r.Ports, r.PortRange = nil, "80-443" },
-		"backends must be in one network": func(r *compute.ForwardingRule) { r.Network, r.Subnetwork = "", here+"subnetworks/ecs-"+place },
+		"backends must be in one network": func(r *compute.ForwardingRule) { r.Subnetwork = here + "subnetworks/ecs-" + place },
+		"Required 'compute.networks.use'": func(r *compute.ForwardingRule) { r.Network = hostNetwork },
 	} {
 		bad := good
 		spoil(&bad)

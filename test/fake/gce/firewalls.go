@@ -12,7 +12,7 @@ import (
 )
 
 // maxRuleAccounts is how many source accounts, and how many target accounts, a rule can have:
-// https://cloud.google.com/vpc/docs/quota#per_firewall_rule
+// https://cloud.google.com/firewall/docs/quotas ("Per firewall rule")
 const maxRuleAccounts = 10
 
 // prepareFirewall checks what the discovery document says about the fields of Firewall.
@@ -44,7 +44,7 @@ func (s *Server) prepareFirewall(_ *call, r *record) *apiError {
 	case rule.Direction == "EGRESS" && sources > 0:
 		return invalidf("resource.direction", rule.Direction, "An egress rule cannot have source tags or accounts.")
 	case rule.Direction == "INGRESS" && sources == 0 && rule.SourceRanges == nil:
-		// A rule without a source admits everybody: https://cloud.google.com/firewall/docs/firewalls#sources_for_ingress
+		// A rule without a source admits everybody: https://cloud.google.com/firewall/docs/firewalls ("Sources for ingress rules")
 		r.body["sourceRanges"] = []any{"0.0.0.0/0"}
 	}
 	if fault := checkRanges(rule.SourceRanges); fault != nil {

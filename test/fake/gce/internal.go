@@ -19,8 +19,8 @@ func (s *Server) subnetIn(region, field string, url any) (*record, *apiError) {
 	return subnet, nil
 }
 
-// drawInternal returns a free address of a subnet. If there is none, the request's operation fails:
-// https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-vm-creation#ip-space-exhausted
+// drawInternal returns a free address of a subnet. If there is none, the request's operation fails.
+// The code is the one that Karpenter's provider for Google Cloud expects, and the message is from users' logs.
 func (s *Server) drawInternal(c *call, subnet *record) string {
 	address := s.freeInternal(subnet, c.method.ID != "compute.instances.insert")
 	if address == "" {
@@ -56,7 +56,7 @@ func (s *Server) prepareInternalAddress(c *call, r *record) *apiError {
 }
 
 // checkServiceNetwork checks that a backend service and its groups are in one network:
-// https://cloud.google.com/load-balancing/docs/internal#backend-service-network
+// https://cloud.google.com/load-balancing/docs/internal#backend-service-network-spec
 func (s *Server) checkServiceNetwork(r *record) *apiError {
 	network := r.body["network"]
 	if r.body["loadBalancingScheme"] != "INTERNAL" && network != nil {

@@ -73,14 +73,16 @@ func each(list any, field string) (values []any) {
 	return values
 }
 
-// ruleNeeds returns the needs of a forwarding rule's fields. The right to use a subnet covers its
-// network: https://cloud.google.com/vpc/docs/provisioning-shared-vpc#creating_an_internal_load_balancer_in_a_shared_subnet
+// ruleNeeds returns the needs of a forwarding rule's fields. The method's page lists networks.use without saying when
+// Google checks it, so the fake does whenever the rule names a network:
+// https://cloud.google.com/compute/docs/reference/rest/v1/forwardingRules/insert
 func (s *Server) ruleNeeds(rule map[string]any) []need {
 	all := s.uses("regionBackendServices.use", rule["backendService"])
 	if rule["loadBalancingScheme"] != "INTERNAL" {
 		return append(all, s.uses("addresses.use", rule["IPAddress"])...)
 	}
 	all = append(all, s.uses("addresses.useInternal", rule["IPAddress"])...)
+	all = append(all, s.uses("networks.use", rule["network"])...)
 	return append(all, s.uses("subnetworks.use", rule["subnetwork"])...)
 }
 
