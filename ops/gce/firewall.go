@@ -18,8 +18,11 @@ var (
 
 // probeRanges are the addresses from which Google checks the health of backends of
 // passthrough load balancers. For internal ones it uses only the first two:
-// https://cloud.google.com/load-balancing/docs/health-checks#fw-netlb
+// https://cloud.google.com/load-balancing/docs/health-check-concepts#ip-ranges
 var probeRanges = []string{"35.191.0.0/16", "130.211.0.0/22", "209.85.152.0/22", "209.85.204.0/22"}
+
+// formerProbeRanges are those that the page no longer lists for these balancers, so a company's rules may lack them.
+var formerProbeRanges = probeRanges[1:3]
 
 // rules are the firewall rules that a cluster needs. They admit nobody to SSH.
 type rules struct{ callers, health, nodes *compute.Firewall }

@@ -56,12 +56,22 @@ type firewall struct {
 }
 
 func newFirewall(d *Deployment, all []*compute.Firewall) firewall {
-	all = slices.DeleteFunc(all, func(r *compute.Firewall) bool { return r.Disabled || r.Direction == "EGRESS" })
+	all = slices.DeleteFunc(all, func(r *compute.Firewall) bool {
+		return r.Disabled || r.Direction == "EGRESS" || isForOthers(r, d.subnet)
+	})
 	// Among rules of one priority, those that deny come first.
 	slices.SortStableFunc(all, func(a, b *compute.Firewall) int {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(len(b.Denied), len(a.Denied)))
 	})
 	return firewall{d, all}
+}
+
+// isForOthers reports whether a rule is limited to destinations that are neither the machines nor the cluster's address.
+func isForOthers(r *compute.Firewall, s subnet) bool {
+	return len(r.DestinationRanges) > 0 && !slices.ContainsFunc(r.DestinationRanges, func(text string) bool {
+		n, err := netguard.ParseNetwork(text)
+		return err == nil && (n.Overlaps(s.prefix) || !netguard.IsPrivate(n.Masked()))
+	})
 }
 
 // source is where connections come from: a range of addresses, or the cluster's machines with an account.
@@ -132,7 +142,9 @@ func (f firewall) sources(want *compute.Firewall) (all []source) {
 		all = append(all, source{f.d.subnet.prefix, account})
 	}
 	for _, n := range sourceRanges(want) {
-		all = append(all, source{network: n})
+		if !slices.Contains(formerProbeRanges, n.String()) {
+			all = append(all, source{network: n})
+		}
 	}
 	return all
 }
@@ -168,7 +180,8 @@ func (f firewall) checkExcluded() error {
 		if allowed == nil || slices.ContainsFunc(allowed, func(n netip.Prefix) bool { return covers(n, c.network) }) {
 			continue
 		}
-		remedy := fmt.Sprintf("Have the network's owner exclude the cluster's machines from that rule, or add the range to allow_from in %s", f.d.Path)
+		remedy := fmt.Sprintf("Have the network's owner narrow that rule, or override it with one that denies tcp:443 to %s "+
+			"and ranks below the cluster's rules. Or add the range to allow_from in %s", f.d.account(roleControl), f.d.Path)
 		if c.rule == own.Name {
 			remedy = askOwner(ruleCommand(f.d.subnet, own, true))
 		}

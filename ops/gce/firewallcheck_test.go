@@ -21,6 +21,8 @@ func TestTheFirewallOfACompanyIsJudgedByItsEffect(t *testing.T) {
 	}
 	disabled := allow(1000, everybody, "all")
 	disabled.Disabled = true
+	elsewhere, here := allow(1000, everybody, "all"), allow(1000, everybody, "all")
+	elsewhere.DestinationRanges, here.DestinationRanges = []string{"10.9.0.5"}, []string{"10.9.0.5", "10.7.0.0/16"}
 	const limited, internal = `, "allow_from": "203.0.113.0/24"`, `, "internal": true`
 	probes := strings.Join(probeRanges, " ")
 	for name, c := range map[string]struct {
@@ -32,6 +34,10 @@ func TestTheFirewallOfACompanyIsJudgedByItsEffect(t *testing.T) {
 		"no rules":            {"", false, nil, "no rule admits tcp:443 from 0.0.0.0/0"},
 		"a disabled rule":     {"", false, []*compute.Firewall{disabled}, "no rule admits"},
 		"equivalent rules":    {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8", "all"), allow(1000, probes, "6", "8000-9000")}, ""},
+		"today's probes":      {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8 35.191.0.0/16", "all")}, ""},
+		"too few probes":      {"", false, []*compute.Firewall{allow(1000, everybody, "tcp", "443"), allow(1000, "10.0.0.0/8 35.191.0.0/16", "all")}, "from 209.85.204.0/22"},
+		"other destinations":  {limited, true, []*compute.Firewall{elsewhere}, ""},
+		"our destination":     {internal + limited, true, []*compute.Firewall{here}, "theirs admits 0.0.0.0/0"},
 		"no gossip":           {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8 "+probes, "tcp")}, "no rule admits udp:7946"},
 		"a later denial":      {limited, true, []*compute.Firewall{deny(1001, everybody)}, ""},
 		"an equal denial":     {limited, true, []*compute.Firewall{deny(1000, everybody)}, "needs a --priority below 1000"},
