@@ -1,8 +1,8 @@
 package gce
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/api/compute/v1"
@@ -17,7 +17,7 @@ func (bp *blueprint) checkUnmoved(ctx context.Context) error {
 		return err
 	}
 	for _, t := range templates {
-		if has := partialURL(t.Properties.NetworkInterfaces[0].Subnetwork); has != d.subnet.path() {
+		if has := subnetOf(t); has != d.subnet.path() {
 			return cannotMove(d, "subnetwork", fmt.Sprintf("the cluster is in the subnet %s, and not in %s", has, d.subnet.path()))
 		}
 	}
@@ -37,6 +37,11 @@ func (bp *blueprint) checkUnmoved(ctx context.Context) error {
 	return cannotMove(d, "internal", "the cluster has the private address "+address.Address)
 }
 
+// subnetOf returns the path of the subnet that a template puts machines in.
+func subnetOf(t *compute.InstanceTemplate) string {
+	return partialURL(t.Properties.NetworkInterfaces[0].Subnetwork)
+}
+
 func cannotMove(d *Deployment, key, state string) error {
 	return fmt.Errorf("%s cannot be changed in place: %s. Undo the change in %s, or move the cluster, which stops its tasks and changes its address:\n"+
 		"    ecsctl cluster backup now\n"+
@@ -48,10 +53,8 @@ func cannotMove(d *Deployment, key, state string) error {
 // checkNetwork checks the subnet, and says what it and the cluster's address demand of the operator.
 func (pf *preflight) checkNetwork(ctx context.Context) error {
 	d := pf.d
-	if err := pf.blueprint.checkUnmoved(ctx); err != nil {
-		return err
-	}
-	if err := pf.catalog.checkSubnet(ctx); err != nil {
+	// Whoever is told how to move must learn of a bad new subnet before removing the cluster.
+	if err := errors.Join(pf.blueprint.checkUnmoved(ctx), pf.catalog.checkSubnet(ctx)); err != nil {
 		return err
 	}
 	if where := d.Access.condition(); where != "" {
@@ -69,7 +72,7 @@ func (pf *preflight) checkNetwork(ctx context.Context) error {
 
 // inspectNetwork returns the state of a given subnet and of its firewall. It prints the details of what is wrong.
 func (m *Manager) inspectNetwork(ctx context.Context, instances []*Instance) []Status {
-	err := cmp.Or(m.blueprint.checkUnmoved(ctx), m.catalog.checkSubnet(ctx))
+	err := errors.Join(m.blueprint.checkUnmoved(ctx), m.catalog.checkSubnet(ctx))
 	if err == nil {
 		err = m.checkFirewall(ctx, instances)
 	}

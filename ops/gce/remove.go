@@ -30,6 +30,9 @@ func (m *Manager) Remove(ctx context.Context, dryRun bool) error {
 	if err != nil {
 		return err
 	}
+	if farewell != "" { // also after an interruption, because the next run may no longer find the subnet and the account
+		defer m.project.say("%s", farewell)
+	}
 	m.d.Zones = zones
 	// It may also have asked for a network and Cloud NAT. Only resources with the cluster's mark are removed.
 	m.d.ExternalAddresses, m.d.Subnetwork = false, ""
@@ -51,9 +54,6 @@ func (m *Manager) Remove(ctx context.Context, dryRun bool) error {
 		if err := m.project.discard(ctx, r, dryRun); err != nil {
 			return err
 		}
-	}
-	if farewell != "" {
-		m.project.say("%s", farewell)
 	}
 	return nil
 }

@@ -84,12 +84,20 @@ func (v sharedVPC) request(ctx context.Context, dryRun bool) error {
 // farewell returns the owner's commands that undo those of request, or "". It must be called before the accounts are deleted,
 // because Google's policies then name an account by its former id.
 func (v sharedVPC) farewell(ctx context.Context, deleted bool) (string, error) {
-	d := v.m.d
+	templates, err := v.m.blueprint.templates(ctx)
+	if err != nil {
+		return "", err
+	}
+	d := *v.m.d
+	if len(templates) > 0 { // for a move, deployment.json already names the next subnet
+		parts := subnetPath().FindStringSubmatch(subnetOf(templates[0]))
+		d.subnet = subnet{project: parts[1], region: parts[2], name: parts[3], shared: parts[1] != d.Project}
+	}
 	if !d.subnet.shared {
 		return "", nil
 	}
 	var commands []string
-	for _, r := range rulesOf(d).all() {
+	for _, r := range rulesOf(&d).all() {
 		commands = append(commands, fmt.Sprintf("gcloud compute firewall-rules delete %s --project %s --quiet", r.Name, d.subnet.project))
 	}
 	account, err := v.m.blueprint.readAccount(ctx, roleControl)
@@ -100,7 +108,7 @@ func (v sharedVPC) farewell(ctx context.Context, deleted bool) (string, error) {
 		}
 		commands = append(commands, subnetCommand(d.subnet, "remove", who))
 	}
-	return "ECS has changed nothing in the Shared VPC, where the cluster's firewall rules and role remain. " + askOwner(commands...), err
+	return "the cluster's firewall rules and role remain in the Shared VPC when it is removed. " + askOwner(commands...), err
 }
 
 // subnetUsableFile is an object in the control bucket. It exists once a Scaler has had access to a shared subnet.
