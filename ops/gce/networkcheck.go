@@ -29,8 +29,13 @@ func (bp *blueprint) checkUnmoved(ctx context.Context) error {
 	switch {
 	case missing(err):
 		return nil
-	case err != nil || address.Description != d.mark() || address.AddressType == scheme(d):
+	case err != nil || address.Description != d.mark():
 		return err
+	case address.Subnetwork != "" && partialURL(address.Subnetwork) != d.subnet.path():
+		return fmt.Errorf("subnetwork cannot be changed in place: the unfinished cluster has its address in %s. "+
+			"Undo the change, or run `ecsctl dep remove %s` first, with --keep-data if it has backups", partialURL(address.Subnetwork), d.Path)
+	case address.AddressType == scheme(d):
+		return nil
 	case d.Access.Internal:
 		return cannotMove(d, "internal", "the cluster has the public address "+address.Address)
 	}

@@ -262,3 +262,12 @@ func TestDataWithoutABackupIsNotKeptInVain(t *testing.T) {
 		t.Error("machines were deleted")
 	}
 }
+
+func TestAnUnfinishedClusterDoesNotChangeItsSubnet(t *testing.T) {
+	c := companyCloud(t, "demo-project", "10.7.0.0/22")
+	d := deployment(t, inOwnSubnet+`, "internal": true`)
+	c.Deny("compute.instanceTemplates.create")
+	wantError(t, c.tryCreate(d, false), "create instance template")
+	c.Deny()
+	wantError(t, c.tryCreate(c.edit(d, `, "internal": true`), true), "unfinished cluster has its address in", "ecsctl dep remove")
+}
