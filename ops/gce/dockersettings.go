@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// attributeDocker has the daemon.json for a machine whose image and setup script bring no Docker Engine.
+// attributeDocker has the daemon.json for a machine whose image brings no Docker Engine.
 const attributeDocker = "ecs-docker-settings"
 
 // companyBridges is reserved for benchmarks (RFC 2544), so few companies have hosts there.

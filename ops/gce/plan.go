@@ -49,6 +49,11 @@ func (a *agent) works() bool { return !a.silent() && a.node.Unfit == "" }
 
 func (a *agent) ready() bool { return a.works() && a.node.Status == "ready" }
 
+// stoppedEarly reports whether an instance with a Setup was switched off before it had joined.
+func (a *agent) stoppedEarly() bool {
+	return a.node == nil && a.hasSetup() && a.Status == "TERMINATED" && !a.Leaving
+}
+
 // broken reports whether the instance is to be replaced. One whose setup has failed gets the same time as one that
 // is starting, unless it is futile. So its report can be read, and a broken script is not tried in a tight loop.
 func (a *agent) broken(now time.Time) bool {
@@ -129,7 +134,7 @@ func decide(agents []*agent, want, limit int, now time.Time) plan {
 		switch {
 		case a.Status == "STOPPING": // It is being deleted.
 		case slices.Contains(p.recall, a):
-		case a.failure != nil && a.ends() && !a.broken(now): // Its script may have switched it off.
+		case a.stoppedEarly() && !a.broken(now): // Its script may have switched it off.
 		case a.ends(), a.broken(now) && a.silent():
 			p.delete = append(p.delete, a)
 		case a.Leaving:

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,9 +14,10 @@ type Rollout struct {
 	Began time.Time `json:"began"` // it tells the attempts with one template apart
 }
 
-// haltFile is the object in the control bucket with the last Halt. It is not a part of the Scale,
-// because the Scaler and the operator would overwrite each other's changes.
-const haltFile = "scaler-halt.json"
+// endFile is the object in the control bucket that tells how the last Rollout has ended. It has a Halt, whose
+// Failure is nil after a success. It is not a part of the Scale, because the Scaler and the operator would
+// overwrite each other's changes.
+const endFile = "scaler-rollout.json"
 
 // Halt is the end of a Rollout at its first failed machine. From then on the Scaler replaces no working
 // agent, and makes new ones from the template before.
@@ -58,14 +60,12 @@ func (s *Scale) least() int {
 
 // rollOut changes the template, or begins another attempt with the same one.
 func (s *Scale) rollOut(template string, setup Setup) {
-	from := s.inUse()
-	if s.Rollout != nil && s.Halt == nil {
-		switch template {
-		case s.Template: // The rollout goes on.
-			return
-		case s.Rollout.From: // It is reverted, so its own template is nothing to fall back on.
-			from = template
-		}
+	if template == s.Template && s.Halt == nil {
+		return
+	}
+	from := s.Template
+	if s.Rollout != nil { // Its template is nothing to fall back on.
+		from = s.Rollout.From
 	}
 	s.Template, s.Rollout, s.Halt = template, nil, nil
 	if from != template && (setup.GVisor || setup.Script != "") {
@@ -73,38 +73,62 @@ func (s *Scale) rollOut(template string, setup Setup) {
 	}
 }
 
-// readHalt sets the Halt of the scale's rollout, if there is one.
-func (store *objectStore) readHalt(ctx context.Context, s *Scale) error {
+// end applies the content of endFile.
+func (s *Scale) end(h *Halt) {
+	if h.Failure == nil {
+		s.Rollout = nil
+	} else {
+		s.Halt = h
+	}
+}
+
+// readEnd applies the end of the scale's rollout, if it has ended.
+func (store *objectStore) readEnd(ctx context.Context, s *Scale) error {
 	if s.Rollout == nil {
 		return nil
 	}
-	text, err := store.read(ctx, store.d.controlBucket(), haltFile)
-	if h := new(Halt); json.Unmarshal(text, h) == nil && h.Failure != nil && h.Began.Equal(s.Rollout.Began) {
-		s.Halt = h
+	text, err := store.read(ctx, store.d.controlBucket(), endFile)
+	if h := new(Halt); json.Unmarshal(text, h) == nil && h.Began.Equal(s.Rollout.Began) {
+		s.end(h)
 	}
 	return err
 }
 
-// guard halts a rollout if a new agent has failed, or has not joined in time. A script that breaks the
-// network may leave no report.
-func (s *Scaler) guard(ctx context.Context, scale *Scale, agents []*agent) error {
+// verdict reports whether a rollout is over, and the failure that ends it. A script that breaks the network
+// or the containers may leave no report, so it is also a failure if a new agent does not work in time.
+func verdict(scale *Scale, agents []*agent, now time.Time) (over bool, failure *SetupFailure) {
 	for _, a := range agents {
-		if scale.Rollout == nil || scale.Halt != nil || !a.of(scale.Template) {
-			continue
+		switch {
+		case !a.current:
+		case a.failure != nil:
+			return true, a.failure
+		case a.Leaving || !a.broken(now):
+		case a.node == nil:
+			return true, &SetupFailure{Machine: a.Name, Reason: fmt.Sprintf("it has not joined within %s", faultyFor+setupLimit)}
+		default:
+			why := cmp.Or(a.node.Unfit, "it is "+a.node.Status)
+			return true, &SetupFailure{Machine: a.Name, Reason: fmt.Sprintf("its agent has not worked for %s: %s", faultyFor, why)}
 		}
-		if a.failure == nil && a.node == nil && !a.Leaving && a.broken(time.Now()) {
-			a.failure = &SetupFailure{Machine: a.Name, Reason: fmt.Sprintf("it has not joined within %s", faultyFor+setupLimit)}
+	}
+	present := staying(agents, now)
+	proven := count(present, func(a *agent) bool { return a.current && a.works() })
+	return proven == len(present) && proven >= max(scale.Min, 1), nil
+}
+
+// guard ends a rollout that is over. It also records a success, because ecsctl may have exited, and a failure
+// by chance would otherwise bring back the old template weeks later.
+func (s *Scaler) guard(ctx context.Context, scale *Scale, agents []*agent) error {
+	now := time.Now()
+	if over, failure := verdict(scale, agents, now); over && scale.Rollout != nil && scale.Halt == nil {
+		h := &Halt{Began: scale.Rollout.Began, Time: now, Failure: failure}
+		text, err := json.Marshal(h)
+		if err == nil {
+			err = s.store.put(ctx, s.store.d.controlBucket(), endFile, text)
 		}
-		if a.failure != nil {
-			scale.Halt = &Halt{Began: scale.Rollout.Began, Time: time.Now(), Failure: a.failure}
-			text, err := json.Marshal(scale.Halt)
-			if err == nil {
-				err = s.store.put(ctx, s.store.d.controlBucket(), haltFile, text)
-			}
-			if err != nil {
-				return err
-			}
+		if err != nil {
+			return err
 		}
+		scale.end(h)
 	}
 	for _, a := range agents {
 		a.current = a.current || scale.Halt != nil

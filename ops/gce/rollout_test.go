@@ -3,6 +3,7 @@ package gce
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ const (
 	failsInOneZone  = "fail on agents in europe-west1-c"
 	failsSlowly     = "fail on the founder at once, and on the others later"
 	hangsOnAgents   = "cut the network of agents"
+	spoilsAgents    = "succeed, and leave agents unable to run tasks"
 )
 
 // setUp runs the setup script as startup.sh does, and reports whether the machine may go on.
@@ -46,6 +48,10 @@ func (s *simulation) setUp(n *simulated, m *Manager) bool {
 	switch {
 	case script == hangsOnAgents && agent:
 		return false
+	case script == spoilsAgents && agent:
+		s.change(func() { n.agent.unfit = "no container starts" })
+		return true
+	case s.hasBadLuck():
 	case script == failsSlowly:
 		if n.attribute(attributeFound) == "" && wait.Sleep(n.ctx, 8*time.Minute) != nil {
 			return false
@@ -56,9 +62,15 @@ func (s *simulation) setUp(n *simulated, m *Manager) bool {
 		return true
 	}
 	s.change(func() {
-		n.console = fmt.Sprintf("runner: ecs: setup %d output: no disk\r\nrunner: ecs: setup %[1]d failed: exit status 3\r\n", n.Id)
+		n.console = fmt.Sprintf("runner: ecs: setup %d output 1: no disk\r\nrunner: ecs: setup %[1]d failed: exit status 3\r\n", n.Id)
 	})
 	return false
+}
+
+// hasBadLuck reports whether this run of a script fails by chance.
+func (s *simulation) hasBadLuck() (bad bool) {
+	s.change(func() { bad, s.badLuck = s.badLuck, false })
+	return bad
 }
 
 // Console returns what the start-up script has printed.
@@ -263,6 +275,63 @@ func TestAnUpgradeTriesTheScriptOnAnAgentIfThereIsNone(t *testing.T) {
 			t.Errorf("%d agents were made, want one for each attempt", made)
 		}
 	})
+}
+
+func TestAScriptThatSpoilsAgentsStopsTheUpgrade(t *testing.T) {
+	withScript(t, 4, func(s *scripted) {
+		s.succeeds("good", s.create)
+		if err := s.run(spoilsAgents, s.upgrade); !strings.Contains(fmt.Sprint(err), "no container starts") {
+			t.Fatalf("got %v, want the end of the upgrade", err)
+		}
+		s.await("a working agent", func() bool { working, _ := s.agents(); return working == 1 })
+	})
+}
+
+func TestARolloutEndsWithoutEcsctl(t *testing.T) {
+	withScript(t, 3, func(s *scripted) {
+		s.succeeds("good", s.create)
+		s.succeeds("good", resize(Scale{Min: 0, Max: 3}))
+		err := s.run("newer", func(ctx context.Context, m *Manager, f Fleet) error {
+			ctx, interrupt := context.WithCancel(ctx)
+			defer interrupt()
+			s.running.Go(func() {
+				for s.count(roleAgent) == 0 && wait.Sleep(ctx, time.Second) == nil {
+				}
+				interrupt()
+			})
+			return s.upgrade(ctx, m, f)
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Fatalf("got %v, want an interrupted upgrade", err)
+		}
+		s.await("as few agents as before", func() bool { return s.count(roleAgent) == 0 })
+
+		// A later failure is no reason to go back to the template from before the upgrade.
+		s.change(func() { s.badLuck = true })
+		s.fails("newer", resize(Scale{Min: 1, Max: 1}), 4*time.Minute, "upgrade")
+		s.succeeds("newer", resize(Scale{Min: 1, Max: 1}))
+	})
+}
+
+func TestAnUnfinishedRolloutIsNothingToFallBackOn(t *testing.T) {
+	s := Scale{Template: "proven"}
+	for _, template := range []string{"untried", "next"} {
+		s.rollOut(template, Setup{GVisor: true})
+	}
+	if s.Rollout.From != "proven" {
+		t.Errorf("a failure would lead back to the template %s", s.Rollout.From)
+	}
+}
+
+func TestASpotMachineThatStopsHasNotFailedYet(t *testing.T) {
+	spot := &Instance{Name: "s", Status: "TERMINATED", Spot: true, script: true}
+	all := []*agent{{Instance: spot, current: true, worked: now}}
+	if new(setupWatch).judge(t.Context(), all); all[0].failure != nil {
+		t.Errorf("a preemption counts as %v", all[0].failure)
+	}
+	if p := decide(all, 1, 1, now); len(p.delete) > 0 {
+		t.Error("a script that switches machines off would be tried in a tight loop")
+	}
 }
 
 func TestAScriptThatNeverWorkedOnAgentsIsRetriedSlowly(t *testing.T) {

@@ -124,7 +124,7 @@ func (store *objectStore) scale(ctx context.Context) (*Scale, error) {
 	if err := json.Unmarshal(text, s); err != nil {
 		return nil, fmt.Errorf("read gs://%s/%s: %w", store.d.controlBucket(), scaleFile, err)
 	}
-	return s, store.readHalt(ctx, s)
+	return s, store.readEnd(ctx, s)
 }
 
 // presentScale is scale for a cluster that must exist.

@@ -77,22 +77,17 @@ func readScript(path string) ([]byte, error) {
 	if len(text) > maxScript {
 		return nil, errors.New("the file is larger than 1 MiB: let the script download large files")
 	}
-	text, err = textfile.Decode(text)
-	switch {
-	case err != nil:
+	if text, err = textfile.Decode(text); err != nil {
 		return nil, err
-	case len(bytes.TrimSpace(text)) == 0:
-		return nil, errors.New("the file is empty: remove the key if the machines need no script")
-	case bytes.Contains(text, []byte{0}):
-		return nil, errors.New("the file has zero bytes, so it is a program or in UTF-16: want a script in UTF-8")
-	case !bytes.HasPrefix(text, []byte("#!")):
-		return nil, errors.New("the first line must name the interpreter, as in #!/bin/bash -e")
+	}
+	if !bytes.HasPrefix(text, []byte("#!")) {
+		return nil, errors.New("want a script in UTF-8 whose first line names the interpreter, as in #!/bin/bash -e")
 	}
 	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text))), nil
 }
 
 // object returns the name of the script in the bucket for packages. It ends with the hash of the content,
-// so a machine of an older template finds its own script, and can verify it.
+// so a machine of an older template finds its own script.
 func (s *Setup) object() string {
 	if s.text == nil {
 		return noScript

@@ -45,9 +45,9 @@ func TestScriptsAreReadAsEditorsSaveThem(t *testing.T) {
 		{"\ufeff#!/bin/sh\r\necho é\r\n", ""},
 		{utf16(unicode.UseBOM), ""},
 		{utf16(unicode.IgnoreBOM), "save it as UTF-8"},
-		{"#\x00!\x00", "UTF-16"},
+		{"#\x00!\x00", "in UTF-8"},
 		{"echo\n", "#!/bin/bash"},
-		{" \n", "empty"},
+		{"", "#!/bin/bash"},
 		{plain + strings.Repeat("#", maxScript), "larger than 1 MiB"},
 	} {
 		writeScript(t, d, c[0])
@@ -83,7 +83,7 @@ func TestGVisorIsRefusedOnlyWhereItCannotWork(t *testing.T) {
 }
 
 func TestOnlyTheMachinesOwnLastReportCounts(t *testing.T) {
-	const failed = "r: ecs: setup 7 output: \x1b]0;title\a\nr: ecs: setup 7 failed: status 1\n"
+	const failed = "r: ecs: setup 7 output 1: \x1b]0;title\a\nr: ecs: setup 7 failed: status 1\n"
 	i := &Instance{Name: "m", id: 7}
 	if got := failureIn(failed+failed, i).Error(); got != `the setup of m has failed: status 1`+"\n    "+`\x1b]0;title\a` {
 		t.Errorf("got %q", got)
@@ -106,6 +106,18 @@ func TestADryRunShowsTheSetupAndTheScriptStaysOutOfTheMetadata(t *testing.T) {
 	for _, item := range c.Instances()[0].Metadata.Items {
 		if strings.Contains(*item.Value, "echo secret") {
 			t.Errorf("the metadata %s has the script", item.Key)
+		}
+	}
+}
+
+func TestAnUpgradeWarnsBeforeItRemovesGVisor(t *testing.T) {
+	c, d := roomyCloud(t), deployment(t, `, "gvisor": true`)
+	c.create(d)
+	for _, keeps := range []bool{true, false} {
+		d.Setup.GVisor = keeps
+		err := c.manager(d).Upgrade(t.Context(), packages(t, "1.0"), nil, true)
+		if said := c.output(); err != nil || strings.Contains(said, "no longer install gVisor") == keeps {
+			t.Errorf("with gvisor %t: got %v and\n%s", keeps, err, said)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,20 +36,29 @@ func giveUp(d *Deployment, failure error, command string) error {
 	return fmt.Errorf("%w\nCorrect the cause, and run `ecsctl dep %s %s`, which replaces the failed machines", failure, command, d.Path)
 }
 
+// reportLines is how many lines of output startup.sh reports.
+const reportLines = 20
+
 // failureIn returns the failure that startup.sh has last reported on a serial port, or nil. Daemons may log
-// the text of users there too, so the script's lines have the instance's id, which tasks cannot know.
+// the text of users there too, so the script's lines have the instance's id, which tasks cannot know. The lines
+// of output have numbers, because rsyslog copies them to the port a second time.
 func failureIn(console string, i *Instance) (f *SetupFailure) {
-	var output []string
+	output := make([]string, reportLines)
 	for line := range strings.Lines(console) {
 		_, message, _ := strings.Cut(strings.TrimSuffix(line, "\n"), fmt.Sprintf("ecs: setup %d ", i.id))
-		switch kind, rest, _ := strings.Cut(message, ": "); kind {
-		case "output":
-			output = append(output, rest)
-		case "failed":
-			f, output = &SetupFailure{Machine: i.Name, Reason: rest, Output: output}, nil
-		case "begins":
-			f, output = nil, nil
+		kind, rest, _ := strings.Cut(message, ": ")
+		switch n, _ := strconv.Atoi(strings.TrimPrefix(kind, "output ")); {
+		case n >= 1 && n <= reportLines:
+			output[n-1] = rest
+		case kind == "failed":
+			f = &SetupFailure{Machine: i.Name, Reason: rest}
+		case kind == "begins":
+			f = nil
+			clear(output)
 		}
+	}
+	if f != nil {
+		f.Output = slices.DeleteFunc(output, func(line string) bool { return line == "" })
 	}
 	return f
 }
@@ -118,7 +128,7 @@ func (w *setupWatch) judge(ctx context.Context, all []*agent) {
 	var outside []*Instance
 	for _, a := range all {
 		switch {
-		case a.node == nil && a.hasSetup() && a.Status == "TERMINATED" && !a.Leaving:
+		case a.stoppedEarly() && !a.Spot: // A Spot machine may have been preempted.
 			a.failure = &SetupFailure{Machine: a.Name, Reason: stoppedEarly}
 		case a.node == nil:
 			outside = append(outside, a.Instance)

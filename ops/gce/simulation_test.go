@@ -43,6 +43,7 @@ type simulation struct {
 	long      time.Duration // how long one task in ten may take; 0: all are short
 	idle      bool          // no tasks come by themselves
 	steady    bool          // scalers that start from now on are not killed
+	badLuck   bool          // the next setup script fails, whatever it is
 	most      int           // the highest number of agent instances so far
 	ended     bool          // nothing is expected of the cluster any more
 }

@@ -20,8 +20,8 @@ say() { echo "ecs: $*" >&2; }
 # from the serial port, which keeps only its last lines. Google's runner ends at a very long line.
 fail() {
 	while :; do
-		tail -c 8000 "$log" | tr '\r' '\n' | grep -a . | tail -n 20 | cut -b -300 |
-			sed "s/^/ecs: setup $id output: /" >&2 || :
+		tail -c 8000 "$log" | tr '\r' '\n' | grep -a . | tail -n 20 | cut -b -300 | grep -an '' |
+			sed "s/:/: /; s/^/ecs: setup $id output /" >&2 || :
 		say "setup $id failed: $1"
 		sleep 300
 	done
@@ -70,8 +70,6 @@ rebooting() {
 run_script() {
 	local status=0 began
 	again "download the setup script" download "$script" "$setup/script"
-	sha256sum --check --status <<<"${script##*/}  $setup/script" ||
-		fail "gs://$bucket/$script was changed after its upload"
 	chmod 700 "$setup/script"
 	echo >>"$setup/reboots"
 	[ "$(wc -l <"$setup/reboots")" -le 4 ] ||
@@ -116,20 +114,21 @@ gvisor=$(again "read the metadata" from_metadata attributes/ecs-gvisor)
 id=$(again "read the metadata" from_metadata id)
 bucket=${packages%%/*}
 
+# An image that brings its own Docker Engine or settings for it keeps them. The setup script may add to these.
+if ! command -v dockerd >/dev/null && [ ! -s /etc/docker/daemon.json ]; then
+	mkdir -p /etc/docker
+	again "read the metadata" from_metadata attributes/ecs-docker-settings >/etc/docker/daemon.json
+fi
+
 # A finished setup never runs again, so it cannot keep a member out after a reboot. The folder has the
-# instance's id, because an image may have been made from the disk of another one.
-if [[ ($script != none || $gvisor = true) && ! -e /var/lib/ecs/setup-$id/done ]]; then
-	setup=/var/lib/ecs/setup-$id
+# instance's id, because an image may have been made from the disk of another one. It is outside
+# /var/lib/ecs, where the script may mount a disk.
+if [[ ($script != none || $gvisor = true) && ! -e /var/lib/ecs-setup/$id/done ]]; then
+	setup=/var/lib/ecs-setup/$id
 	mkdir -p "$setup"
 	(umask 077 && : >>"$log")
 	say "setup $id begins: its output is in $log"
 	if [ "$script" != none ] && [ ! -e "$setup/script-done" ]; then run_script; fi
-fi
-
-# An image or a script that brings its own Docker Engine or settings for it keeps them.
-if ! command -v dockerd >/dev/null && [ ! -s /etc/docker/daemon.json ]; then
-	mkdir -p /etc/docker
-	again "read the metadata" from_metadata attributes/ecs-docker-settings >/etc/docker/daemon.json
 fi
 
 if [ "$(cat "$installed" 2>/dev/null)" != "$packages" ]; then

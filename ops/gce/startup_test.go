@@ -41,9 +41,10 @@ timeout() { if [ "$1" = 120 ]; then "${@:2}"; else env timeout "$@"; fi; }
 
 // guest is a directory in which the start-up script runs.
 type guest struct {
-	t     *testing.T
-	dir   string
-	limit int // seconds
+	t       *testing.T
+	dir     string
+	limit   int    // seconds
+	console string // of the last boot
 }
 
 func newGuest(t *testing.T, setup Setup, files ...string) *guest {
@@ -83,7 +84,8 @@ func (g *guest) boot() (joined bool, failure *SetupFailure) {
 	boot.Dir, boot.WaitDelay, boot.Stdin = g.dir, 10*time.Second, strings.NewReader("input\n")
 	boot.Env = append(os.Environ(), "GCE_METADATA_HOST=127.0.0.1:1", "ECS_GOOGLE_ENDPOINT=http://127.0.0.1:1", "TMPDIR="+g.dir)
 	out, err := boot.CombinedOutput()
-	failure = failureIn(string(out), &Instance{Name: "guest", id: 42})
+	g.console = string(out)
+	failure = failureIn(g.console, &Instance{Name: "guest", id: 42})
 	if err != nil && failure == nil {
 		g.t.Fatalf("%v: %s", err, out)
 	}
@@ -130,6 +132,29 @@ func TestTheScriptRunsOnceBeforeThePackages(t *testing.T) {
 	}
 }
 
+func TestAScriptMayMountADiskForECSAndAddToDockersSettings(t *testing.T) {
+	g := newGuest(t, script(`rm -rf var/lib/ecs; mkdir var/lib/ecs; grep mirror etc/docker/daemon.json`))
+	if joined, failure := g.boot(); !joined {
+		t.Errorf("the machine has not joined: %v", failure)
+	}
+}
+
+// Google's images with rsyslog send each line to the serial port a second time, sooner or later:
+// see 90-google.conf of GoogleCloudPlatform/guest-configs.
+func TestAReportMayReachTheSerialPortTwice(t *testing.T) {
+	g := newGuest(t, script(`printf 'a\na\nb: c\n'; false`))
+	g.boot()
+	doubled := ""
+	for line := range strings.Lines(g.console) {
+		doubled += line + "Jan  5 10:00:00 guest runner[1]: " + line
+	}
+	for _, console := range []string{doubled, g.console + g.console} {
+		if f := failureIn(console, &Instance{id: 42}); f == nil || strings.Join(f.Output, ",") != "a,a,b: c" {
+			t.Errorf("got %v from\n%s", f, console)
+		}
+	}
+}
+
 func TestAScriptThatRebootsRunsAgain(t *testing.T) {
 	g := newGuest(t, script(`if [ -e driver ]; then touch rest; else touch driver; echo stopping >state; fi`))
 	for _, want := range []bool{false, true} {
@@ -159,7 +184,6 @@ func TestAFailedSetupKeepsTheMachineOut(t *testing.T) {
 		{script("head -c 99999 /dev/zero | tr '\\0' x; exit 124"), "none", 60, "exit status 124", strings.Repeat("x", 300)},
 		{script("echo 'ecs: setup 42 begins: '; false"), "none", 60, "exit status 1", "ecs: setup 42 begins: "},
 		{script("exec sleep 50"), "none", 1, "not ended within 1 seconds", ""},
-		{script("true"), "uploaded", 60, "was changed after its upload", ""},
 		{script("touch broken-engine"), "none", 60, "Docker Engine does not start", "bad daemon.json"},
 		{gvisor, "no-mirror", 0, "can't install the packages", "E: not found"},
 		{gvisor, "old-distribution", 60, "use Debian 13", "E: not found"},

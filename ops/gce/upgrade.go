@@ -81,6 +81,10 @@ func (m *Manager) checkUpgrade(ctx context.Context, p *Packages) (*release, erro
 	if err != nil {
 		return nil, pf.stop(err)
 	}
+	if !m.d.Setup.GVisor && slices.ContainsFunc(all, func(i *Instance) bool { return i.gvisor }) {
+		m.project.say("warning: new machines no longer install gVisor. Without it, sandboxes in gVisor cannot move, " +
+			"and keys with the quota isolation cannot run tasks; `ecsctl keys ls` shows those")
+	}
 	address, err := m.Address(ctx)
 	pf.add(err)
 	first, err := m.d.Local().FirstKey()

@@ -18,7 +18,7 @@ import (
 type failing struct{ gcefake.Records }
 
 func (failing) Console(_ context.Context, i *compute.Instance) (string, error) {
-	return fmt.Sprintf("ecs: setup %d output: no disk\x1b]0;x\a\necs: setup %[1]d failed: exit status 3\n", i.Id), nil
+	return fmt.Sprintf("ecs: setup %d output 1: no disk\x1b]0;x\a\necs: setup %[1]d failed: exit status 3\n", i.Id), nil
 }
 
 func TestCreateAndInspectShowWhyAScriptHasFailed(t *testing.T) {
