@@ -133,6 +133,12 @@ var waysToAContainer = map[string]func(s isolationScene, quota func()) task.ID{
 		s.Do(http.MethodPost, "/v2/tasks", apitest.Hello, "Authorization", apitest.Basic(k.ID, k.Secret))
 		return s.newest()
 	},
+	"rotated key": func(s isolationScene, quota func()) task.ID {
+		quota()
+		k := apitest.DecodeAs[api.Key](s.T, s.must("root", "POST /v2/keys/ann/rotate", `{}`))
+		s.Do(http.MethodPost, "/v2/tasks", apitest.Hello, "Authorization", apitest.Basic(k.ID, k.Secret))
+		return s.newest()
+	},
 	"change of another quota": func(s isolationScene, quota func()) task.ID {
 		quota()
 		s.must("root", "PATCH /v2/keys/ann", `{"max_running":5,"networks":null}`)

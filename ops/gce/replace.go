@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/api/compute/v1"
 
@@ -21,6 +22,7 @@ type replacement struct {
 	fleet    Fleet
 	template *compute.InstanceTemplate
 	moves    *evacuation // of the instance that is being replaced
+	awaited  *agent      // the new instance that did not work in the last step
 }
 
 // fleetView is the cluster at one time.
@@ -84,10 +86,10 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 		// Only the agent can tell whether the setup has left a machine that runs tasks.
 		a := &agent{Instance: i, node: view.agents[i.Name]}
 		if id, _, _ := view.control(i); id == "" || i.hasSetup() && len(old) > 0 && !a.works() {
-			return fmt.Sprintf("waiting until the new control node %s has joined. If that takes more than 10 minutes, see its log (%s), "+
-				"correct the cause, and run ecsctl dep upgrade again", i.Name, r.d.logOf(i)), nil
+			return r.await(a)
 		}
 	}
+	r.awaited = nil
 	if votes := view.votes(); votes < r.d.ControlNodes && len(controls) >= r.d.ControlNodes && !slices.ContainsFunc(old, func(i *Instance) bool { return i.Leaving }) {
 		return fmt.Sprintf("waiting until %d control nodes vote; %d do", r.d.ControlNodes, votes), nil
 	}
@@ -112,8 +114,22 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 	return "waiting until a new control node has joined", c.add(ctx, r.template, "")
 }
 
+// await waits for a new instance. It gives up at last if a Setup may have spoiled that.
+func (r *replacement) await(a *agent) (waits string, err error) {
+	a.worked = time.Now()
+	if r.awaited != nil && r.awaited.Name == a.Name {
+		a.worked = r.awaited.worked
+	}
+	r.awaited = a
+	if f := a.overdue(time.Now()); f != nil && a.hasSetup() {
+		return "", giveUp(r.d, f, "upgrade")
+	}
+	return fmt.Sprintf("waiting until the new control node %s has joined. If that takes more than 10 minutes, see its log (%s), "+
+		"correct the cause, and run ecsctl dep upgrade again", a.Name, r.d.logOf(a.Instance)), nil
+}
+
 // order sorts the instances to replace: one that is leaving already first, then those whose
-// control node is no member, the leader last.
+// control node is no member, then those whose agent does not work, the leader last.
 func (r *replacement) order(old []*Instance, view *fleetView) {
 	rank := func(i *Instance) int {
 		id, _, _ := view.control(i)
@@ -123,9 +139,11 @@ func (r *replacement) order(old []*Instance, view *fleetView) {
 		case id == "":
 			return 1
 		case id == view.Leader:
-			return 3
+			return 4
+		case !(&agent{node: view.agents[i.Name]}).works():
+			return 2
 		}
-		return 2
+		return 3
 	}
 	slices.SortStableFunc(old, func(a, b *Instance) int { return cmp.Compare(rank(a), rank(b)) })
 }

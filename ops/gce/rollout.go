@@ -94,20 +94,11 @@ func (store *objectStore) readEnd(ctx context.Context, s *Scale) error {
 	return err
 }
 
-// verdict reports whether a rollout is over, and the failure that ends it. A script that breaks the network
-// or the containers may leave no report, so it is also a failure if a new agent does not work in time.
+// verdict reports whether a rollout is over, and the failure that ends it.
 func verdict(scale *Scale, agents []*agent, now time.Time) (over bool, failure *SetupFailure) {
 	for _, a := range agents {
-		switch {
-		case !a.current:
-		case a.failure != nil:
-			return true, a.failure
-		case a.Leaving || !a.broken(now):
-		case a.node == nil:
-			return true, &SetupFailure{Machine: a.Name, Reason: fmt.Sprintf("it has not joined within %s", faultyFor+setupLimit)}
-		default:
-			why := cmp.Or(a.node.Unfit, "it is "+a.node.Status)
-			return true, &SetupFailure{Machine: a.Name, Reason: fmt.Sprintf("its agent has not worked for %s: %s", faultyFor, why)}
+		if f := cmp.Or(a.failure, a.overdue(now)); f != nil && a.current {
+			return true, f
 		}
 	}
 	present := staying(agents, now)

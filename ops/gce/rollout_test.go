@@ -27,6 +27,7 @@ const (
 	failsSlowly     = "fail on the founder at once, and on the others later"
 	hangsOnAgents   = "cut the network of agents"
 	spoilsAgents    = "succeed, and leave agents unable to run tasks"
+	spoilsAll       = "succeed, and leave all machines unable to run tasks"
 )
 
 // setUp runs the setup script as startup.sh does, and reports whether the machine may go on.
@@ -48,7 +49,7 @@ func (s *simulation) setUp(n *simulated, m *Manager) bool {
 	switch {
 	case script == hangsOnAgents && agent:
 		return false
-	case script == spoilsAgents && agent:
+	case script == spoilsAgents && agent, script == spoilsAll:
 		s.change(func() { n.agent.unfit = "no container starts" })
 		return true
 	case s.hasBadLuck():
@@ -285,6 +286,32 @@ func TestAScriptThatSpoilsAgentsStopsTheUpgrade(t *testing.T) {
 		}
 		s.await("a working agent", func() bool { working, _ := s.agents(); return working == 1 })
 	})
+}
+
+func TestAScriptThatSpoilsAControlMachineStopsTheUpgrade(t *testing.T) {
+	withScript(t, 3, func(s *scripted) {
+		s.succeeds("good", s.create)
+		if err := s.run(spoilsAll, s.upgrade); !strings.Contains(fmt.Sprint(err), "no container starts") {
+			t.Fatalf("got %v, want the end of the upgrade", err)
+		}
+		s.succeeds("good", s.upgrade)
+		s.expectClean("good", 0)
+	})
+}
+
+// Otherwise each attempt with a broken script could cost a working machine.
+func TestAControlMachineThatRunsNoTasksIsReplacedFirst(t *testing.T) {
+	view := &fleetView{Cluster: new(api.Cluster), agents: map[string]*api.Node{}}
+	var old []*Instance
+	for _, name := range []string{"working", "spoiled"} {
+		old = append(old, &Instance{Name: name})
+		view.Voters = append(view.Voters, api.Voter{ID: name, Name: name})
+		view.agents[name] = new(api.Node)
+	}
+	view.agents["spoiled"].Unfit = "no container starts"
+	if new(replacement).order(old, view); old[0].Name != "spoiled" {
+		t.Errorf("the %s machine goes first", old[0].Name)
+	}
 }
 
 func TestARolloutEndsWithoutEcsctl(t *testing.T) {

@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,6 +140,19 @@ func (w *setupWatch) judge(ctx context.Context, all []*agent) {
 	for _, f := range w.failures(ctx, outside) {
 		all[slices.IndexFunc(all, func(a *agent) bool { return a.Name == f.Machine })].failure = f
 	}
+}
+
+// overdue returns a failure if a new machine has not worked for too long. A script that breaks the network or
+// the containers may leave no report.
+func (a *agent) overdue(now time.Time) *SetupFailure {
+	if a.Leaving || !a.broken(now) {
+		return nil
+	}
+	reason := fmt.Sprintf("it has not joined within %s", faultyFor+setupLimit)
+	if a.node != nil {
+		reason = fmt.Sprintf("its agent has not worked for %s: %s", faultyFor, cmp.Or(a.node.Unfit, a.node.Status))
+	}
+	return &SetupFailure{Machine: a.Name, Reason: reason}
 }
 
 // firstFailure returns the failure of one of these machines, or nil. nodes are the cluster's agents by name.
