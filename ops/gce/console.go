@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
+
+	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/lazy"
 )
@@ -31,19 +32,16 @@ func (m *Manager) Console(ctx context.Context, machine string) (string, error) {
 	if i.Status != "RUNNING" {
 		return "", fmt.Errorf("the machine %s is %s, and Google shows the serial port only while a machine is RUNNING", i.Name, i.Status)
 	}
-	var console string
-	err = m.project.request(ctx, "read the serial port of "+i.Name, func() (err error) {
-		console, err = m.machines.console(ctx, i, 0)
-		return err
-	})
-	return console, err
+	return m.machines.console(ctx, i, 0)
 }
 
-// console reads a serial port once, from a position. A negative one counts from the end.
+// console reads a serial port from a position. A negative one counts from the end.
 func (ms *machines) console(ctx context.Context, i *Instance, start int64) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	output, err := ms.project.Compute.Instances.GetSerialPortOutput(ms.d.Project, i.Zone, i.Name).Start(start).Context(ctx).Do()
+	var output *compute.SerialPortOutput
+	err := ms.project.request(ctx, "read the serial port of "+i.Name, func() (err error) {
+		output, err = ms.project.Compute.Instances.GetSerialPortOutput(ms.d.Project, i.Zone, i.Name).Start(start).Context(ctx).Do()
+		return err
+	})
 	if err != nil {
 		return "", err
 	}

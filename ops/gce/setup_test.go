@@ -3,6 +3,7 @@ package gce
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -118,6 +119,28 @@ func TestAnUpgradeWarnsBeforeItRemovesGVisor(t *testing.T) {
 		err := c.manager(d).Upgrade(t.Context(), packages(t, "1.0"), nil, true)
 		if said := c.output(); err != nil || strings.Contains(said, "no longer install gVisor") == keeps {
 			t.Errorf("with gvisor %t: got %v and\n%s", keeps, err, said)
+		}
+	}
+}
+
+func TestASerialPortIsReadAgainUnlessThatIsForbidden(t *testing.T) {
+	refusals := make(chan int, 1)
+	c := newCloud(t, gcefake.Config{Machines: falseScripts{}, Fault: func(method string) (f gcefake.Fault) {
+		if method == "compute.instances.getSerialPortOutput" && len(refusals) > 0 {
+			f.Code = <-refusals
+		}
+		return f
+	}})
+	d := deployment(t, `, "setup_script": "setup.sh"`)
+	writeScript(t, d, "#!/bin/false")
+	c.create(d)
+	one := []*Instance{instanceOf(c.Instances()[0])}
+	for _, code := range []int{http.StatusServiceUnavailable, http.StatusForbidden} {
+		refusals <- code
+		seen := len(c.manager(d).SetupFailures(t.Context(), one)) > 0
+		warned := strings.Contains(c.output(), "failed setups cannot be seen")
+		if forbidden := code == http.StatusForbidden; seen == forbidden || warned != forbidden {
+			t.Errorf("after status %d: got a failure %t and a warning %t", code, seen, warned)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/api/googleapi"
 
 	"ecs/internal/task"
 	"ecs/internal/text"
@@ -102,6 +101,8 @@ func (w *setupWatch) failures(ctx context.Context, all []*Instance) (found []*Se
 		case i.Status == "RUNNING":
 			read.at = time.Now()
 			reading.Go(func() error {
+				ctx, cancel := context.WithTimeout(ctx, readEvery) // a port in a failing zone must not hold up the Scaler
+				defer cancel()
 				console, err := w.machines.console(ctx, i, -reportBytes)
 				read.failure = failureIn(console, i)
 				return err
@@ -110,10 +111,10 @@ func (w *setupWatch) failures(ctx context.Context, all []*Instance) (found []*Se
 		reads[i.id] = read
 	}
 	// Other errors pass, or are about a machine that is just starting or ending.
-	if err, ok := errors.AsType[*googleapi.Error](reading.Wait()); ok && !w.warned &&
-		(err.Code == http.StatusForbidden || err.Code == http.StatusPreconditionFailed) {
+	if err, ok := errors.AsType[*Fault](reading.Wait()); ok && !w.warned &&
+		(err.status == http.StatusForbidden || err.status == http.StatusPreconditionFailed) {
 		w.warned = true
-		w.machines.project.say("warning: failed setups cannot be seen, because Google does not show the serial ports: %s", err.Message)
+		w.machines.project.say("warning: failed setups cannot be seen, because Google does not show the serial ports: %s", err.Reason)
 	}
 	w.reads = reads
 	for _, i := range all {
