@@ -31,7 +31,8 @@ func ages(nodes []api.Node, now time.Time) (found []Finding) {
 		found = append(found, warn(remedy, "these machines are more than %d days old, and may lack security updates: %s", oldAfterDays, firstNames(old)))
 	}
 	if len(unknown) > 0 {
-		found = append(found, Finding{Severity: Advice, Remedy: remedy, Detail: "an earlier release has made these machines, so their age is unknown: " + firstNames(unknown)})
+		found = append(found, Finding{Severity: Advice, Remedy: remedy,
+			Detail: "an earlier release has made these machines, or ECS_AGENT_LABELS replaces their labels, so their age is unknown: " + firstNames(unknown)})
 	}
 	return found
 }

@@ -1,6 +1,8 @@
 package machines
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -107,4 +109,16 @@ func guestFiles(metadata, endpoint string, images []byte) []container.File {
 			container.File{Path: "/etc/systemd/system/multi-user.target.wants/task-images.service", Link: "/etc/systemd/system/task-images.service"})
 	}
 	return files
+}
+
+// engineSettings returns the daemon.json that the start-up script would write on Google's images, which unlike ours
+// have no Docker Engine yet. It leaves out the registry's mirror, which machines must not try to reach.
+func engineSettings(attributes map[string]string) (container.File, error) {
+	settings := map[string]any{}
+	if err := json.Unmarshal([]byte(cmp.Or(attributes["ecs-docker-settings"], "{}")), &settings); err != nil {
+		return container.File{}, fmt.Errorf("read the settings of Docker Engine: %w", err)
+	}
+	delete(settings, "registry-mirrors")
+	text, err := json.Marshal(settings)
+	return container.File{Path: "/etc/docker/daemon.json", Mode: 0o644, Text: text}, err
 }

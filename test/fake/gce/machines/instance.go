@@ -43,10 +43,14 @@ func (c *Cloud) make(ctx context.Context, i *compute.Instance) (*instance, error
 	}
 	one := &instance{address: address, guest: metadata.New(c.described(i, address), c.keys)}
 	host := c.metadata.Addr().String()
+	engine, err := engineSettings(attributes(i))
+	if err != nil {
+		return nil, err
+	}
 	one.machine, err = container.New(ctx, container.Config{
 		Image: c.image, Name: "gce-" + c.id + "-" + i.Name, HostName: i.Name, Cluster: c.id, Network: c.network, Address: address,
 		Env:   environment(host, c.Endpoint()),
-		Files: guestFiles(host, c.Endpoint(), c.images),
+		Files: append(guestFiles(host, c.Endpoint(), c.images), engine),
 	})
 	if err != nil {
 		return nil, err
