@@ -216,7 +216,8 @@ func parseResources(o *strictjson.Fields, s *task.Spec) {
 	r.Disk = n.Size("disk", minDisk, maxMemory)
 	n.Done()
 	if m := s.Resources.Memory; s.Isolation == task.IsolationGVisor && m != 0 && m < task.MinGVisorMemory {
-		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(task.MinGVisorMemory))
+		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it",
+			api.Size(task.MinGVisorMemory))
 	}
 }
 

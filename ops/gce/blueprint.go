@@ -38,7 +38,8 @@ func (bp *blueprint) adjustable(ctx context.Context) []*resource {
 	if bp.d.Access.allowed != nil {
 		firewalls = bp.firewalls(ctx)
 	}
-	return slices.Concat([]*resource{bp.permissions(ctx)}, bp.readers(bp.d.repositories), bp.results(ctx), firewalls, bp.nat(ctx), bp.balancer(ctx))
+	return slices.Concat([]*resource{bp.permissions(ctx)}, bp.readers(bp.d.repositories), bp.results(ctx), firewalls,
+		bp.nat(ctx), bp.balancer(ctx))
 }
 
 // all returns the foundation, followed by the instance templates that exist and the

@@ -39,7 +39,9 @@ func (a *Access) complete() error {
 		case err != nil:
 			faults = append(faults, fmt.Errorf("allow_from %w", err))
 		case network != network.Masked():
-			faults = append(faults, fmt.Errorf("allow_from %s: write %s for the address, or %s for the whole network", text, network.Addr(), network.Masked()))
+			faults = append(faults,
+				fmt.Errorf("allow_from %s: write %s for the address, or %s for the whole network", text, network.Addr(),
+					network.Masked()))
 		case !slices.Contains(a.allowed, network):
 			a.allowed = append(a.allowed, network)
 		}

@@ -167,7 +167,8 @@ func (r *reader) unknown(key, within string, line int, keys map[string]any) {
 	if meant != "" {
 		hint = fmt.Sprintf("; did you mean %s?", meant)
 		if slices.Contains(protectiveKeys, meant) {
-			r.misspelled = append(r.misspelled, fmt.Errorf("the key %s in line %d is unknown, and would leave the cluster less protected%s", key, line, hint))
+			r.misspelled = append(r.misspelled,
+				fmt.Errorf("the key %s in line %d is unknown, and would leave the cluster less protected%s", key, line, hint))
 		}
 	}
 	r.warn("line %d: the unknown key %s%s is ignored%s", line, within, key, hint)

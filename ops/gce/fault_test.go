@@ -18,7 +18,8 @@ func TestErrorsNameResourceReasonAndRemedy(t *testing.T) {
 		more    string
 		want    []string
 	}{
-		"permission": {func(c *cloud) { c.Deny("compute.addresses.setLabels") }, "", []string{"change address ecs", "--role roles/compute.networkAdmin"}},
+		"permission": {func(c *cloud) { c.Deny("compute.addresses.setLabels") }, "",
+			[]string{"change address ecs", "--role roles/compute.networkAdmin"}},
 		"no capacity": {func(c *cloud) { c.SetFull("europe-west1-c", true) }, `, "zones": ["europe-west1-b", "europe-west1-c", "europe-west1-d"]`,
 			[]string{"in europe-west1-c", "set other zones"}},
 		"name taken": {func(c *cloud) {

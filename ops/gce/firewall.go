@@ -34,7 +34,8 @@ func rulesOf(d *Deployment) rules {
 		if d.subnet.shared { // clusters of other projects may have the same name, and their rules are in the same project
 			purpose = d.Project[strings.IndexByte(d.Project, ':')+1:] + "-" + purpose
 		}
-		return &compute.Firewall{Name: d.named(purpose), Description: d.mark(), Network: d.subnet.network, Direction: "INGRESS", Allowed: allowed}
+		return &compute.Firewall{Name: d.named(purpose), Description: d.mark(), Network: d.subnet.network,
+			Direction: "INGRESS", Allowed: allowed}
 	}
 	tcp := func(ports []string) *compute.FirewallAllowed {
 		return &compute.FirewallAllowed{IPProtocol: "tcp", Ports: ports}

@@ -25,7 +25,8 @@ func (m *Manager) checkFirewall(ctx context.Context, all []*Instance) error {
 	}
 	var have *compute.InstancesGetEffectiveFirewallsResponse
 	err := m.project.request(ctx, "read the firewall rules of "+controls[0].Name, func() (err error) {
-		have, err = m.project.Compute.Instances.GetEffectiveFirewalls(m.d.Project, controls[0].Zone, controls[0].Name, "nic0").Context(ctx).Do()
+		have, err = m.project.Compute.Instances.GetEffectiveFirewalls(m.d.Project, controls[0].Zone, controls[0].Name,
+			"nic0").Context(ctx).Do()
 		return err
 	})
 	if err != nil {
@@ -121,7 +122,8 @@ func (f firewall) lack(want *compute.Firewall) string {
 					case r == nil:
 						return "no rule admits " + what
 					case len(r.Denied) > 0:
-						return fmt.Sprintf("the rule %s denies %s, so the cluster's rule needs a --priority below %d", r.Name, what, r.Priority)
+						return fmt.Sprintf("the rule %s denies %s, so the cluster's rule needs a --priority below %d",
+							r.Name, what, r.Priority)
 					}
 				}
 			}

@@ -17,7 +17,8 @@ func TestTheFirewallOfACompanyIsJudgedByItsEffect(t *testing.T) {
 			Allowed: []*compute.FirewallAllowed{{IPProtocol: protocol, Ports: ports}}}
 	}
 	deny := func(priority int64, from string) *compute.Firewall {
-		return &compute.Firewall{Name: "theirs", Priority: priority, SourceRanges: []string{from}, Denied: []*compute.FirewallDenied{{IPProtocol: "all"}}}
+		return &compute.Firewall{Name: "theirs", Priority: priority, SourceRanges: []string{from},
+			Denied: []*compute.FirewallDenied{{IPProtocol: "all"}}}
 	}
 	disabled := allow(1000, everybody, "all")
 	disabled.Disabled = true
@@ -31,11 +32,14 @@ func TestTheFirewallOfACompanyIsJudgedByItsEffect(t *testing.T) {
 		theirs []*compute.Firewall
 		want   string
 	}{
-		"no rules":            {"", false, nil, "no rule admits tcp:443 from 0.0.0.0/0"},
-		"a disabled rule":     {"", false, []*compute.Firewall{disabled}, "no rule admits"},
-		"equivalent rules":    {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8", "all"), allow(1000, probes, "6", "8000-9000")}, ""},
-		"today's probes":      {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8 35.191.0.0/16", "all")}, ""},
-		"too few probes":      {"", false, []*compute.Firewall{allow(1000, everybody, "tcp", "443"), allow(1000, "10.0.0.0/8 35.191.0.0/16", "all")}, "from 209.85.204.0/22"},
+		"no rules":        {"", false, nil, "no rule admits tcp:443 from 0.0.0.0/0"},
+		"a disabled rule": {"", false, []*compute.Firewall{disabled}, "no rule admits"},
+		"equivalent rules": {internal, false,
+			[]*compute.Firewall{allow(1000, "10.0.0.0/8", "all"), allow(1000, probes, "6", "8000-9000")}, ""},
+		"today's probes": {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8 35.191.0.0/16", "all")}, ""},
+		"too few probes": {"", false,
+			[]*compute.Firewall{allow(1000, everybody, "tcp", "443"), allow(1000, "10.0.0.0/8 35.191.0.0/16", "all")},
+			"from 209.85.204.0/22"},
 		"other destinations":  {limited, true, []*compute.Firewall{elsewhere}, ""},
 		"our destination":     {internal + limited, true, []*compute.Firewall{here}, "theirs admits 0.0.0.0/0"},
 		"no gossip":           {internal, false, []*compute.Firewall{allow(1000, "10.0.0.0/8 "+probes, "tcp")}, "no rule admits udp:7946"},
@@ -46,7 +50,8 @@ func TestTheFirewallOfACompanyIsJudgedByItsEffect(t *testing.T) {
 		"the same, denied":    {limited, true, []*compute.Firewall{allow(2000, "", "tcp", "443"), deny(1500, everybody)}, ""},
 		"SSH for everybody":   {limited, true, []*compute.Firewall{allow(1000, everybody, "tcp", "22")}, ""},
 		"neighbours, probes":  {limited, true, []*compute.Firewall{allow(1000, "10.0.0.0/8 "+probes, "all")}, ""},
-		"internal neighbours": {internal + `, "allow_from": "10.1.0.0/16"`, true, []*compute.Firewall{allow(1000, "10.0.0.0/8", "all")}, "admits 10.0.0.0/8"},
+		"internal neighbours": {internal + `, "allow_from": "10.1.0.0/16"`, true,
+			[]*compute.Firewall{allow(1000, "10.0.0.0/8", "all")}, "admits 10.0.0.0/8"},
 	} {
 		d := deployment(t, inSharedVPC+c.more)
 		d.subnet.prefix = netip.MustParsePrefix("10.7.0.0/22")

@@ -33,7 +33,8 @@ func (bp *blueprint) checkUnmoved(ctx context.Context) error {
 		return err
 	case address.Subnetwork != "" && partialURL(address.Subnetwork) != d.subnet.path():
 		return fmt.Errorf("subnetwork cannot be changed in place: the unfinished cluster has its address in %s. "+
-			"Undo the change, or run `ecsctl dep remove %s` first, with --keep-data if it has backups", partialURL(address.Subnetwork), d.Path)
+			"Undo the change, or run `ecsctl dep remove %s` first, with --keep-data if it has backups",
+			partialURL(address.Subnetwork), d.Path)
 	case address.AddressType == scheme(d):
 		return nil
 	case d.Access.Internal:
@@ -48,7 +49,8 @@ func subnetOf(t *compute.InstanceTemplate) string {
 }
 
 func cannotMove(d *Deployment, key, state string) error {
-	return fmt.Errorf("%s cannot be changed in place: %s. Undo the change in %s, or move the cluster, which stops its tasks and changes its address:\n"+
+	return fmt.Errorf("%s cannot be changed in place: %s. Undo the change in %s, or move the cluster, "+
+		"which stops its tasks and changes its address:\n"+
 		"    ecsctl cluster backup now\n"+
 		"    ecsctl dep remove --keep-data %[3]s\n"+
 		"    ecsctl dep restore %[3]s\n"+

@@ -50,7 +50,8 @@ func TestObstaclesAreFoundBeforeAnythingIsCreated(t *testing.T) {
 			c.ForbidExternalAddresses()
 			c.Deny("compute.firewalls.create", "compute.instances.create", "storage.buckets.create")
 		}, `, "number_of_nodes": 20, "api_credentials": "missing"`,
-			[]string{"htpasswd", "vmExternalIpAccess", "compute.firewalls.create", "compute.instances.create", "--role roles/compute.securityAdmin",
+			[]string{"htpasswd", "vmExternalIpAccess", "compute.firewalls.create", "compute.instances.create",
+				"--role roles/compute.securityAdmin",
 				"--role roles/compute.instanceAdmin.v1", "--role roles/storage.admin", "SSD_TOTAL_GB", "IN_USE_ADDRESSES", " CPUS "}},
 	} {
 		t.Run(name, func(t *testing.T) {

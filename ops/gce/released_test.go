@@ -50,7 +50,8 @@ func TestADeploymentOfAnEarlierReleaseKeepsItsNetworking(t *testing.T) {
 	// Before allow_from, this was the only way to limit the callers.
 	p := c.manager(d).project
 	c.must(p.change(t.Context(), "limit the callers", func(string) (*compute.Operation, error) {
-		return p.Compute.Firewalls.Patch(d.Project, "ecs-public", &compute.Firewall{Name: "ecs-public", SourceRanges: []string{"198.51.100.0/24"}}).Do()
+		return p.Compute.Firewalls.Patch(d.Project, "ecs-public",
+			&compute.Firewall{Name: "ecs-public", SourceRanges: []string{"198.51.100.0/24"}}).Do()
 	}))
 	before := c.networking(d)
 	c.must(c.manager(d).Upgrade(t.Context(), packages(t, "2.0"), newFleet(c.manager(d)), false))

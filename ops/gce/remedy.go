@@ -40,7 +40,8 @@ func (p *project) remedy(f *Fault) string {
 	case p.d.subnet.shared && strings.Contains(f.Reason, "'compute.subnetworks."):
 		return askOwner(subnetCommand(p.d.subnet, "add", p.sender()))
 	case f.has("IP_SPACE_EXHAUSTED", "IP_SPACE_EXHAUSTED_WITH_DETAILS"):
-		return "The subnet has no free address. Use fewer machines, or have its owner enlarge it with `gcloud compute networks subnets expand-ip-range`"
+		return "The subnet has no free address. Use fewer machines, " +
+			"or have its owner enlarge it with `gcloud compute networks subnets expand-ip-range`"
 	case f.has("quotaExceeded", "QUOTA_EXCEEDED", "limitExceeded"):
 		return p.howToGetQuota(submatch(quotaMetric, f.Reason))
 	case f.has("ZONE_RESOURCE_POOL_EXHAUSTED", "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS", "stockout"):
@@ -73,7 +74,8 @@ func (p *project) howToGrant(role string) string {
 		return "`ecsctl dep upgrade` restores the roles of " + p.d.account(roleControl) + ". If it has them, look for a deny policy of IAM"
 	}
 	// gcloud needs --condition once the policy has any condition.
-	return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member %s --role %s --condition None", p.d.Project, p.sender(), role)
+	return fmt.Sprintf("An owner of the project can permit it: "+
+		"gcloud projects add-iam-policy-binding %s --member %s --role %s --condition None", p.d.Project, p.sender(), role)
 }
 
 // sender returns who sends the requests, as a member of a policy.
@@ -101,7 +103,8 @@ const (
 )
 
 func (p *project) withoutAddresses() string {
-	return fmt.Sprintf("Set %s in %s, so that the machines reach the Internet through a NAT. In a cluster that exists, `ecsctl dep upgrade` applies the setting", noAddresses, p.file())
+	return fmt.Sprintf("Set %s in %s, so that the machines reach the Internet through a NAT. "+
+		"In a cluster that exists, `ecsctl dep upgrade` applies the setting", noAddresses, p.file())
 }
 
 // file names deployment.json in messages. The Scaler does not know its path.

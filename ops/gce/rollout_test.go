@@ -121,7 +121,8 @@ func (s *scripted) fails(script string, command func(context.Context, *Manager, 
 	s.t.Helper()
 	began := time.Now()
 	err := s.run(script, command)
-	if !strings.Contains(fmt.Sprint(err), "exit status 3\n    no disk\nCorrect the cause, and run `ecsctl dep "+remedy) || time.Since(began) > within {
+	if !strings.Contains(fmt.Sprint(err), "exit status 3\n    no disk\nCorrect the cause, and run `ecsctl dep "+remedy) ||
+		time.Since(began) > within {
 		s.t.Fatalf("with the script %q: got %v after %s, want its failure within %s", script, err, time.Since(began), within)
 	}
 }
@@ -377,7 +378,8 @@ func TestAScriptThatNeverWorkedOnAgentsIsRetriedSlowly(t *testing.T) {
 
 func TestMachinesFailWithoutAReport(t *testing.T) {
 	stopped := &agent{Instance: &Instance{Name: "s", Status: "TERMINATED", script: true}, current: true, worked: now}
-	noGVisor := &agent{Instance: &Instance{Status: "RUNNING", gvisor: true}, node: &api.Node{Attributes: map[string]string{task.AttributeGVisorWhy: "no kernel"}}}
+	noGVisor := &agent{Instance: &Instance{Status: "RUNNING", gvisor: true},
+		node: &api.Node{Attributes: map[string]string{task.AttributeGVisorWhy: "no kernel"}}}
 	new(setupWatch).judge(t.Context(), []*agent{stopped, noGVisor})
 	if stopped.failure == nil || noGVisor.failure == nil {
 		t.Fatalf("got %v and %v, want two failures", stopped.failure, noGVisor.failure)

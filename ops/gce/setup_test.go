@@ -100,7 +100,8 @@ func TestADryRunShowsTheSetupAndTheScriptStaysOutOfTheMetadata(t *testing.T) {
 	c, d := roomyCloud(t), deployment(t, `, "gvisor": true, "setup_script": "setup.sh"`)
 	writeScript(t, d, "#!/bin/sh\necho secret\n")
 	_, err := c.manager(d).Create(t.Context(), packages(t, "1.0"), true)
-	if said := c.output(); err != nil || !strings.Contains(said, "would run "+d.Setup.Script) || !strings.Contains(said, "would install gVisor") {
+	if said := c.output(); err != nil || !strings.Contains(said, "would run "+d.Setup.Script) ||
+		!strings.Contains(said, "would install gVisor") {
 		t.Errorf("got %v and\n%s", err, said)
 	}
 	c.create(d)

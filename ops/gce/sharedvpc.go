@@ -25,7 +25,8 @@ func subnetCommand(s subnet, verb, who string) string {
 
 // ruleCommand returns the command that creates a firewall rule, or corrects one that exists.
 func ruleCommand(s subnet, r *compute.Firewall, exists bool) string {
-	command := fmt.Sprintf("gcloud compute firewall-rules create %s --project %s --network %s --direction INGRESS", r.Name, s.project, last(s.network))
+	command := fmt.Sprintf("gcloud compute firewall-rules create %s --project %s --network %s --direction INGRESS", r.Name,
+		s.project, last(s.network))
 	if exists {
 		command = fmt.Sprintf("gcloud compute firewall-rules update %s --project %s", r.Name, s.project)
 	}
@@ -78,7 +79,8 @@ func (v sharedVPC) request(ctx context.Context, dryRun bool) error {
 			return err
 		}
 	}
-	return fmt.Errorf("only the service accounts exist so far, because the subnet is in a Shared VPC. %s\nThen run this command again", askOwner(commands...))
+	return fmt.Errorf("only the service accounts exist so far, because the subnet is in a Shared VPC. "+
+		"%s\nThen run this command again", askOwner(commands...))
 }
 
 // farewell returns the owner's commands that undo those of request, or "". It must be called before the accounts are deleted,

@@ -43,7 +43,8 @@ func TestAnInterruptedRemoveStillNamesTheGrant(t *testing.T) {
 
 func TestAClusterMovesIntoASharedVPC(t *testing.T) {
 	c := newLostCluster(t)
-	c.AddNetwork(gcefake.Network{Project: "host-project", Name: "company", Subnetwork: "apps", Region: "europe-west1", Range: "10.7.0.0/22"})
+	c.AddNetwork(gcefake.Network{Project: "host-project", Name: "company", Subnetwork: "apps", Region: "europe-west1",
+		Range: "10.7.0.0/22"})
 	c.d = c.edit(c.d, inSharedVPC+`, "internal": true`)
 	refused := c.tryUpgrade(c.d, true)
 	wantError(t, refused, "cannot be changed in place", "is not attached") // while the old cluster still exists

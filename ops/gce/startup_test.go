@@ -77,7 +77,8 @@ func (g *guest) read(name string) string {
 // boot runs the start-up script, and returns whether the machine has joined and the failure that it reports.
 func (g *guest) boot() (joined bool, failure *SetupFailure) {
 	g.t.Helper()
-	local := strings.NewReplacer("/etc/", "etc/", "/var/", "var/", fmt.Sprint("limit=", setupLimit.Seconds()), fmt.Sprint("limit=", g.limit))
+	local := strings.NewReplacer("/etc/", "etc/", "/var/", "var/", fmt.Sprint("limit=", setupLimit.Seconds()),
+		fmt.Sprint("limit=", g.limit))
 	ctx, cancel := context.WithTimeout(g.t.Context(), time.Minute)
 	defer cancel()
 	boot := exec.CommandContext(ctx, "bash", "-c", programs+local.Replace(startupScript))
@@ -192,7 +193,8 @@ func TestAFailedSetupKeepsTheMachineOut(t *testing.T) {
 		g := newGuest(t, c.setup, c.file)
 		g.limit = c.limit
 		joined, f := g.boot()
-		if joined || f == nil || !strings.Contains(f.Reason, c.reason) || len(f.Output) > 20 || c.last != "" && slices.Index(f.Output, c.last) != len(f.Output)-1 {
+		if joined || f == nil || !strings.Contains(f.Reason, c.reason) || len(f.Output) > 20 || c.last != "" &&
+			slices.Index(f.Output, c.last) != len(f.Output)-1 {
 			t.Errorf("got joined %t and %v, want %q after the line %q", joined, f, c.reason, c.last)
 		}
 	}
@@ -205,8 +207,10 @@ func TestGVisorIsInstalledUnlessItIsThere(t *testing.T) {
 			g.write("runsc", "")
 		}
 		joined, failure := g.boot()
-		if !joined || strings.Contains(g.read("apt"), "runsc") == there || g.read("registered") != "install -- --host-uds=open --overlay2=none --network=host\n" {
-			t.Errorf("with runsc %t: got joined %t, %v, the flags %q, and apt %s", there, joined, failure, g.read("registered"), g.read("apt"))
+		if !joined || strings.Contains(g.read("apt"), "runsc") == there ||
+			g.read("registered") != "install -- --host-uds=open --overlay2=none --network=host\n" {
+			t.Errorf("with runsc %t: got joined %t, %v, the flags %q, and apt %s", there, joined, failure,
+				g.read("registered"), g.read("apt"))
 		}
 	}
 }

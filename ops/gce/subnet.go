@@ -83,7 +83,8 @@ func (c *catalog) checkSubnet(ctx context.Context) error {
 	unattached := c.checkAttachment(ctx)
 	have, err := c.project.readSubnet(ctx)
 	if missing(err) {
-		err = fmt.Errorf("there is no subnet %s. Correct subnetwork in %s; `gcloud compute networks subnets list-usable --project %s` shows them",
+		err = fmt.Errorf("there is no subnet %s. Correct subnetwork in %s; "+
+			"`gcloud compute networks subnets list-usable --project %s` shows them",
 			s.path(), c.d.Path, s.project)
 	}
 	if err != nil {
@@ -92,7 +93,8 @@ func (c *catalog) checkSubnet(ctx context.Context) error {
 	// Subnets with other purposes are reserved for Google's proxies and gateways.
 	ordinary := have.Purpose == "" || have.Purpose == "PRIVATE" || have.Purpose == "PRIVATE_RFC_1918"
 	if s.prefix, err = netip.ParsePrefix(have.IpCidrRange); err != nil || !ordinary {
-		return fmt.Errorf("the subnet %s has no IPv4 addresses for machines (its purpose is %s, and its stack type %s). Name another subnetwork in %s",
+		return fmt.Errorf("the subnet %s has no IPv4 addresses for machines (its purpose is %s, "+
+			"and its stack type %s). Name another subnetwork in %s",
 			s.name, have.Purpose, have.StackType, c.d.Path)
 	}
 	s.network, s.reachesGoogle = partialURL(have.Network), have.PrivateIpGoogleAccess
@@ -113,7 +115,8 @@ func (c *catalog) checkAttachment(ctx context.Context) error {
 		return err
 	}
 	if host.Name != "" {
-		return fmt.Errorf("the project %s uses the Shared VPC of %s, and a project can use only one. Correct subnetwork in %s", c.d.Project, host.Name, c.d.Path)
+		return fmt.Errorf("the project %s uses the Shared VPC of %s, and a project can use only one. "+
+			"Correct subnetwork in %s", c.d.Project, host.Name, c.d.Path)
 	}
 	return fmt.Errorf("the project %s is not attached to the Shared VPC of %s. %s", c.d.Project, c.d.subnet.project,
 		askOwner(fmt.Sprintf("gcloud compute shared-vpc associated-projects add %s --host-project %s", c.d.Project, c.d.subnet.project)))

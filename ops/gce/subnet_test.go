@@ -130,12 +130,14 @@ func TestAClusterInAGivenSubnetLeavesTheNetworkAsItWas(t *testing.T) {
 	}
 	for _, i := range c.Instances() {
 		attributes, err := i.Metadata.MarshalJSON()
-		if err != nil || len(i.NetworkInterfaces[0].AccessConfigs) > 0 || !strings.Contains(string(attributes), `"ecs-egress-deny","value":"11.0.0.0/22"`) {
+		if err != nil || len(i.NetworkInterfaces[0].AccessConfigs) > 0 ||
+			!strings.Contains(string(attributes), `"ecs-egress-deny","value":"11.0.0.0/22"`) {
 			t.Errorf("%s has a public address, or does not close the subnet to tasks: %v", i.Name, err)
 		}
 	}
 	all, err := c.manager(d).Inspect(t.Context())
-	if err != nil || all[0].State != "11.0.0.0/22" || slices.ContainsFunc(all, func(s Status) bool { return s.Missing || strings.Contains(s.State, "differs") }) {
+	if err != nil || all[0].State != "11.0.0.0/22" ||
+		slices.ContainsFunc(all, func(s Status) bool { return s.Missing || strings.Contains(s.State, "differs") }) {
 		t.Errorf("inspect: got %v, %v", all, err)
 	}
 	c.interrupted(d, func(ctx context.Context, m *Manager) error { return m.Remove(ctx, false) })
@@ -171,7 +173,8 @@ func TestTheOwnerOfASharedVPCIsToldWhatToDo(t *testing.T) {
 	c.must(c.tryCreate(d, true))
 	planned := c.output()
 	request := c.tryCreate(d, false)
-	if _, commands, _ := strings.Cut(request.Error(), "run:"); !strings.Contains(planned, strings.TrimSuffix(commands, "\nThen run this command again")) {
+	if _, commands, _ := strings.Cut(request.Error(), "run:"); !strings.Contains(planned,
+		strings.TrimSuffix(commands, "\nThen run this command again")) {
 		t.Errorf("the dry run said\n%s\nbut create says %v", planned, request)
 	}
 	if left := c.Leftovers(); len(left) != 2 {
@@ -212,7 +215,8 @@ func TestTheOwnerOfASharedVPCIsToldWhatToDo(t *testing.T) {
 func TestAnUpgradeAppliesAllowFromAndReplacesNoMachine(t *testing.T) {
 	c, d := roomyCloud(t), deployment(t, "")
 	c.create(d)
-	for _, step := range [][2]string{{`, "allow_from": "203.0.113.7"`, "203.0.113.7/32"}, {"", "203.0.113.7/32"}, {`, "allow_from": "0.0.0.0/0"`, everybody}} {
+	for _, step := range [][2]string{{`, "allow_from": "203.0.113.7"`, "203.0.113.7/32"}, {"", "203.0.113.7/32"},
+		{`, "allow_from": "0.0.0.0/0"`, everybody}} {
 		c.output()
 		d = c.edit(d, step[0])
 		c.must(c.tryUpgrade(d, false))
@@ -226,7 +230,8 @@ func TestAnUpgradeAppliesAllowFromAndReplacesNoMachine(t *testing.T) {
 
 func TestAClusterMovesOnlyThroughARestore(t *testing.T) {
 	c := newLostCluster(t)
-	c.AddNetwork(gcefake.Network{Project: "demo-project", Name: "company", Subnetwork: "apps", Region: "europe-west1", Range: "10.7.0.0/22"})
+	c.AddNetwork(gcefake.Network{Project: "demo-project", Name: "company", Subnetwork: "apps", Region: "europe-west1",
+		Range: "10.7.0.0/22"})
 	before := c.Leftovers()
 	for key, more := range map[string]string{"subnetwork": inOwnSubnet, "internal": `, "internal": true`} {
 		d := c.edit(c.d, more)

@@ -10,7 +10,8 @@ import (
 )
 
 func depRemove(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "remove FILE", Aliases: []string{"rm", "del", "delete"}, Short: "Delete a cluster with everything that was created for it", Args: cli.ExactlyOne(deploymentFile),
+	c := &cobra.Command{Use: "remove FILE", Aliases: []string{"rm", "del", "delete"},
+		Short: "Delete a cluster with everything that was created for it", Args: cli.ExactlyOne(deploymentFile),
 		Long: "Delete a cluster with all its machines, its tasks, the bucket with their results, its images and\n" +
 			"its backups, and everything else that `ecsctl dep create` has made in the project. The command asks\n" +
 			"for the cluster's name first, unless --yes is given. It keeps the file with the key for backups.\n\n" +
@@ -25,9 +26,11 @@ func depRemove(e *cli.Env) *cobra.Command {
 			return err
 		}
 		if !*yes && !*dryRun {
-			warning := fmt.Sprintf("This deletes the cluster %s in the project %s with all its tasks, results, images and backups, so it cannot be restored.", d.Name, d.Project)
+			warning := fmt.Sprintf("This deletes the cluster %s in the project %s with all its tasks, results, "+
+				"images and backups, so it cannot be restored.", d.Name, d.Project)
 			if *keep {
-				warning = fmt.Sprintf("This deletes the cluster %s in the project %s. Everything since its last backup is lost.", d.Name, d.Project)
+				warning = fmt.Sprintf("This deletes the cluster %s in the project %s. "+
+					"Everything since its last backup is lost.", d.Name, d.Project)
 			}
 			if err := confirm(e, d, warning, "deleted"); err != nil {
 				return err
@@ -38,7 +41,8 @@ func depRemove(e *cli.Env) *cobra.Command {
 			return err
 		}
 		if *keep {
-			return e.Done(fmt.Sprintf("the cluster %s is removed, except for its data: `ecsctl dep restore %s` brings it back", d.Name, d.Path))
+			return e.Done(fmt.Sprintf("the cluster %s is removed, except for its data: "+
+				"`ecsctl dep restore %s` brings it back", d.Name, d.Path))
 		}
 		if err := d.Local().Forget(); err != nil {
 			return err

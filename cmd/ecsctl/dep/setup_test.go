@@ -32,7 +32,8 @@ func TestCreateAndInspectShowWhyAScriptHasFailed(t *testing.T) {
 	for _, name := range []string{"ecs-agent_1.0_amd64.deb", "ecs-control_1.0_amd64.deb", "ecsctl_1.0_amd64.deb", "setup.sh"} {
 		write(t, filepath.Join(dir, name), "#!/bin/false")
 	}
-	file := write(t, filepath.Join(dir, "deployment.json"), `{"project": "demo-project", "region": "europe-west1", "setup_script": "setup.sh"}`)
+	file := write(t, filepath.Join(dir, "deployment.json"),
+		`{"project": "demo-project", "region": "europe-west1", "setup_script": "setup.sh"}`)
 	const want = "has failed: exit status 3\n    no disk\\x1b]0;x\\a\n"
 	status, out := dep(t, "create", file, "--packages", dir, "--wait", "1m")
 	if status == 0 || !strings.Contains(out, want) || strings.Contains(out, "keep waiting") {

@@ -68,8 +68,9 @@ func toCeilings(m *ecsv1.Ceilings) access.Ceilings {
 		return append([]string{}, list.GetNames()...)
 	}
 	return access.Ceilings{Running: int(m.GetRunning()), MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), Run: time.Duration(m.GetRun()), Result: m.GetResult(), Stored: m.GetStored(), Disk: m.GetDisk(), Weight: int(m.GetWeight()),
-		Networks: names(m.GetNetworks()), Hosts: names(m.GetHosts()), Registries: names(m.GetRegistries()), Capabilities: names(m.GetCapabilities()),
-		Isolation: m.GetIsolation()}
+		Networks: names(m.GetNetworks()), Hosts: names(m.GetHosts()), Registries: names(m.GetRegistries()),
+		Capabilities: names(m.GetCapabilities()),
+		Isolation:    m.GetIsolation()}
 }
 
 // FromJoinToken returns the message of a join token.

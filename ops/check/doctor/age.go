@@ -32,7 +32,8 @@ func ages(nodes []api.Node, now time.Time) (found []Finding) {
 	}
 	if len(unknown) > 0 {
 		found = append(found, Finding{Severity: Advice, Remedy: remedy,
-			Detail: "an earlier release has made these machines, or ECS_AGENT_LABELS replaces their labels, so their age is unknown: " + firstNames(unknown)})
+			Detail: "an earlier release has made these machines, or ECS_AGENT_LABELS replaces their labels, " +
+				"so their age is unknown: " + firstNames(unknown)})
 	}
 	return found
 }

@@ -9,8 +9,10 @@ import (
 )
 
 func TestAnInstanceDeniesTheNetworksOfItsMetadataToo(t *testing.T) {
-	for allowed, want := range map[string]string{"": "egress_deny: - 11.0.0.0/20 - 10.0.0.0/8", "10.1.0.1": "egress_deny: - 11.0.0.0/20 gossip"} {
-		attributes := map[string]string{"ecs-cluster": "prod", "ecs-role": "agent", "ecs-egress-allow": allowed, "ecs-egress-deny": "11.0.0.0/20"}
+	for allowed, want := range map[string]string{"": "egress_deny: - 11.0.0.0/20 - 10.0.0.0/8",
+		"10.1.0.1": "egress_deny: - 11.0.0.0/20 gossip"} {
+		attributes := map[string]string{"ecs-cluster": "prod", "ecs-role": "agent", "ecs-egress-allow": allowed,
+			"ecs-egress-deny": "11.0.0.0/20"}
 		in := onInstance(t, attributes, nil, nil)
 		_, errWrite := in.writeAgent()
 		text, errRead := os.ReadFile(filepath.Join(in.etc, "agent.yaml"))

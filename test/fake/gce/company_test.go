@@ -147,7 +147,8 @@ func TestFullSubnet(t *testing.T) {
 func TestNetworkStateShowsWhatIsLeft(t *testing.T) {
 	s, url := usableVPC(t)
 	before := s.NetworkState()
-	wantText(t, s.AsNetworkOwner(fmt.Sprintf(binding, "add", "serviceAccount:nobody@demo-project.iam.gserviceaccount.com")), "does not exist")
+	wantText(t, s.AsNetworkOwner(fmt.Sprintf(binding, "add", "serviceAccount:nobody@demo-project.iam.gserviceaccount.com")),
+		"does not exist")
 	email, remove := addAccount(t, url, "scaler")
 	asOwner(t, s, fmt.Sprintf(binding, "add", "serviceAccount:"+email),
 		"gcloud compute firewall-rules create rule --project host-project --network company --allow tcp:80,icmp")
@@ -163,7 +164,8 @@ func TestNetworkStateShowsWhatIsLeft(t *testing.T) {
 	}
 	wantText(t, s.AsNetworkOwner(fmt.Sprintf(binding, "remove", "serviceAccount:"+email)), "no policy binding")
 	wantText(t, s.AsNetworkOwner(fmt.Sprintf(binding, "remove", deleted)), "needs quotes")
-	asOwner(t, s, fmt.Sprintf(binding, "remove", "'"+deleted+"'"), "gcloud compute firewall-rules delete rule --project=host-project --quiet")
+	asOwner(t, s, fmt.Sprintf(binding, "remove", "'"+deleted+"'"),
+		"gcloud compute firewall-rules delete rule --project=host-project --quiet")
 	if after := s.NetworkState(); after != before {
 		t.Errorf("got\n%swant\n%s", after, before)
 	}

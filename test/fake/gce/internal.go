@@ -101,7 +101,8 @@ func (s *Server) placeRule(c *call, r, service *record) (*record, *apiError) {
 	setDefaults(r.body, map[string]any{"network": subnet.body["network"]})
 	for _, network := range append(s.networksOf(service), r.body["network"]) {
 		if network != subnet.body["network"] {
-			return nil, invalidf("resource.network", fmt.Sprint(network), "The rule, its subnetwork and its backends must be in one network.")
+			return nil, invalidf("resource.network", fmt.Sprint(network),
+				"The rule, its subnetwork and its backends must be in one network.")
 		}
 	}
 	return subnet, nil

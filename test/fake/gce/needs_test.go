@@ -19,7 +19,8 @@ func TestFieldsNeedPermissionsOfTheirOwn(t *testing.T) {
 	instance.Disks[0].InitializeParams.Labels = instance.Labels
 	template := &compute.InstanceTemplate{Name: "template", Properties: &compute.InstanceProperties{MachineType: "e2-small",
 		Disks: instance.Disks, NetworkInterfaces: instance.NetworkInterfaces, Labels: instance.Labels,
-		Tags: &compute.Tags{Items: []string{"web"}}, Metadata: &compute.Metadata{}, ServiceAccounts: []*compute.ServiceAccount{{Email: email}}}}
+		Tags: &compute.Tags{Items: []string{"web"}}, Metadata: &compute.Metadata{},
+		ServiceAccounts: []*compute.ServiceAccount{{Email: email}}}}
 
 	for _, step := range []struct {
 		request interface {
@@ -32,7 +33,8 @@ func TestFieldsNeedPermissionsOfTheirOwn(t *testing.T) {
 		{c.Firewalls.Patch(project, "rule", &compute.Firewall{Name: "rule", Priority: 5}),
 			permissions("compute", "firewalls get update", "networks updatePolicy")},
 		{c.Firewalls.Delete(project, "rule"), permissions("compute", "firewalls delete", "networks updatePolicy")},
-		{c.Routers.Insert(project, place, &compute.Router{Name: "router", Network: network}), permissions("compute", "networks updatePolicy")},
+		{c.Routers.Insert(project, place, &compute.Router{Name: "router", Network: network}),
+			permissions("compute", "networks updatePolicy")},
 		{c.InstanceTemplates.Insert(project, template), permissions("iam", "serviceAccounts actAs")},
 		{c.Instances.Insert(project, zone, &compute.Instance{Name: "one"}).SourceInstanceTemplate("global/instanceTemplates/template"),
 			permissions("compute", "instances create setLabels setTags setMetadata setServiceAccount", "disks create setLabels",

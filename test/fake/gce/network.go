@@ -142,7 +142,8 @@ func (s *Server) prepareForwardingRule(c *call, r *record) *apiError {
 		return invalidf("resource.IPAddress", text, "The specified address is not reserved in the region.")
 	}
 	if static.body["subnetwork"] != r.body["subnetwork"] {
-		return invalidf("resource.IPAddress", text, "An internal rule needs an address of its subnetwork, and an external rule an external one.")
+		return invalidf("resource.IPAddress", text,
+			"An internal rule needs an address of its subnetwork, and an external rule an external one.")
 	}
 	if users, _ := static.body["users"].([]any); len(users) > 0 && users[0] != link(r.path) {
 		return invalidf("resource.IPAddress", text, "Specified IP address is in-use and would result in a conflict.")

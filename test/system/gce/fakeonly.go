@@ -44,7 +44,8 @@ func (s *stage) reachTargets(c *life.Cluster, ctx context.Context) error {
 		}
 		routes, err := s.cloud.Machine(i.Name).Run(ctx, "ip -4 route")
 		if err != nil || strings.Contains(s.fake.NetworkState(), "subnetworks") != strings.Contains(routes, "198.18.") {
-			return errors.Join(fmt.Errorf("want Docker's bridges in 198.18.0.0/15 only in a company's network, but %s has:\n%s", i.Name, routes), err)
+			return errors.Join(fmt.Errorf("want Docker's bridges in 198.18.0.0/15 only in a company's network, "+
+				"but %s has:\n%s", i.Name, routes), err)
 		}
 		c.Say("%s reaches %s", i.Name, strings.Join(targets, ", "))
 	}

@@ -42,7 +42,8 @@ func (c *Cloud) Filter(ctx context.Context, rules map[string][]gcefake.Ingress) 
 func filterScript(rules []gcefake.Ingress, host string) string {
 	lines := []string{"-m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"}
 	for _, rule := range rules {
-		sources := slices.DeleteFunc(slices.Concat(rule.Ranges, rule.Peers), func(source string) bool { return strings.Contains(source, ":") })
+		sources := slices.DeleteFunc(slices.Concat(rule.Ranges, rule.Peers),
+			func(source string) bool { return strings.Contains(source, ":") })
 		verdict := "ACCEPT"
 		if rule.Deny {
 			verdict = "DROP"
