@@ -51,6 +51,7 @@ func TestRunbooks(t *testing.T) {
 	c.addPersonWithSchedule(t)
 	r.Run("keys-and-certificates.md", "A person leaves")
 	r.Run("teams.md", "Quotas and weights")
+	r.Run("teams.md", "Require gVisor")
 	r.Run("keys-and-certificates.md", "Let a new node in")
 	r.Run("keys-and-certificates.md", "Rotate the gossip key")
 	r.Run("upgrade.md", "Finish the upgrade")
