@@ -230,7 +230,7 @@ func TestABrokenScriptStopsAtTheFirstControlNode(t *testing.T) {
 }
 
 func TestABrokenScriptLeavesTheAgentsAsTheyWere(t *testing.T) {
-	// Each broken script is followed by the one before it, or by a corrected one.
+	// Each pair has a broken script and the script of the next upgrade, which reverts or corrects it.
 	scripts := [][2]string{{failsOnAgents, "good"}, {failsInOneZone, "corrected"}, {hangsOnAgents, "good"}}
 	for _, pair := range scripts[:scale.Of(2, 3)] {
 		broken, next := pair[0], pair[1]

@@ -57,7 +57,7 @@ const (
 	hourlyCost = mostMachines*(0.067+diskGB*0.10/730+0.005) + 0.025
 )
 
-// newName returns a name that no other cluster has. Leftovers are recognised by it.
+// newName returns a name that no other cluster has. The test finds the resources that remain by this name.
 func newName() string { return "test-" + strings.ToLower(rand.Text()[:10]) }
 
 // deploymentText returns the content of deployment.json.

@@ -120,7 +120,7 @@ func (c *Cluster) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// As doctor advises. The sweep must delete nothing that the backup has.
+	// After a restore, `ecsctl doctor` advises a sweep of the store. It must delete no object that the backup needs.
 	if _, err := c.Ecsctl(ctx, "cluster", "sweep", "--yes"); err != nil {
 		return err
 	}

@@ -123,7 +123,7 @@ func must(t *testing.T, err error) {
 func wantEmpty(t *testing.T, fake *gcefake.Server) {
 	t.Helper()
 	if left := append(fake.Leftovers(), fake.Violations()...); len(left) > 0 {
-		t.Errorf("the fake has found:\n%s", strings.Join(left, "\n"))
+		t.Errorf("these resources are left, or these requests were invalid:\n%s", strings.Join(left, "\n"))
 	}
 }
 
