@@ -16,15 +16,16 @@ const (
 	// criticalCleanupTimeout replaces cleanupTimeout when the disk is almost full: its free space is below
 	// levelCritical.
 	criticalCleanupTimeout = 15 * time.Second
-	// unusedPause is how long the cleaner waits before it searches again, after a search has found no unused image.
-	// idlePause is the same for idle images, which are those that no task has used for a minute.
+	// unusedPause is how long the cleaner waits before it calls Cache.RemoveUnused again, after a call has removed
+	// nothing.
 	unusedPause = time.Second
-	idlePause   = 30 * time.Second
-	// The cleaner tries Cache.DropPartial, which deletes the layers of failed downloads, up to dropTries times. It
-	// waits dropPause between the tries. If they all fail, DropPartial is not called again for dropRetryPause.
-	// Meanwhile the Manager frees space by removing unused images.
-	dropTries      = 3
-	dropPause      = 500 * time.Millisecond
+	// idlePause is how long the cleaner waits before it calls Cache.RemoveIdle again, after a call has removed nothing.
+	idlePause = 30 * time.Second
+	// dropTries is how often in a row the cleaner tries to delete the layers of failed downloads.
+	dropTries = 3
+	// dropPause is the pause between two of those tries.
+	dropPause = 500 * time.Millisecond
+	// dropRetryPause is the pause after all tries have failed. Meanwhile the Manager removes unused images instead.
 	dropRetryPause = 10 * time.Second
 )
 
@@ -35,8 +36,8 @@ type Cache interface {
 	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
 	RemoveUnused(ctx context.Context) (removed bool)
 	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. The argument lack is
-	// the disk space that should be freed. If all such images together would free only a small part of that space,
-	// removing them would hardly help, so RemoveIdle removes nothing.
+	// the disk space that should be freed. RemoveIdle removes nothing if all idle images together would free only a
+	// small part of lack.
 	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 
@@ -56,8 +57,8 @@ type cleaner struct {
 	partial bool
 	// dropAfter is the earliest time at which DropPartial may be tried again after a failure.
 	dropAfter time.Time
-	// searchedAt is when the last unsuccessful call of RemoveUnused began. That call may have missed an image whose
-	// container was removed after this time.
+	// searchedAt is when the last unsuccessful call of RemoveUnused began. If a container is removed after this time,
+	// its image may have become unused without that call noticing.
 	searchedAt time.Time
 	// noUnusedAt is when the last unsuccessful call of RemoveUnused ended. noIdleAt is the same for RemoveIdle.
 	noUnusedAt time.Time
@@ -96,7 +97,7 @@ func (c *cleaner) start(ctx context.Context, step Step, s Sample) {
 		case RemoveImage:
 			ok = c.cache.RemoveUnused(ctx)
 		case RemoveIdleImage:
-			ok = c.cache.RemoveIdle(ctx, s.lack(s.Size.times(idleShare)))
+			ok = c.cache.RemoveIdle(ctx, s.lack(s.Size.times(preferredFreeShare)))
 		}
 		_ = wait.Send(ctx, c.results, ok) // Send fails only when the agent stops.
 	})

@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// releaseTimeout is how long Decide expects disk space to be freed after it has cancelled an image download, or the
-	// temporary copying of a sandbox's files. Both delete what they have written when they are cancelled.
+	// releaseTimeout is how long a cancelled download or save may take to delete the files that it has written. After
+	// that time, Decide stops counting on that space.
 	releaseTimeout = 15 * time.Second
 	// removalTimeout is how long the removal of an ended task's files may take. After that time, Decide stops counting
 	// on that space.
 	removalTimeout = 30 * time.Second
-	// A disk shortage begins when the free space falls below the threshold levelShort. It ends when the free space has
-	// stayed at or above levelShort for recoveryTimeout, or as soon as it reaches the higher threshold levelRecovered.
+	// recoveryTimeout ends a shortage even if the free space never rises to levelRecovered. The shortage ends once the
+	// free space has stayed at or above levelMinimum for this long.
 	recoveryTimeout = time.Minute
 )
 
@@ -27,58 +27,56 @@ const (
 // The caller carries out the actions and calls Decide again with a new sample. Decide frees little at a time, because
 // only the next sample shows how much a removal has freed.
 func Decide(s State) []Action {
-	// First try the ways to free space that harm no running task: cancel image downloads, cancel the temporary copies
-	// that are made to save sandboxes, and clean the image cache.
+	// Start with the steps that harm no running task: cancelling downloads and saves, and cleaning the image cache.
 	actions := slices.Concat(s.revocations(), s.cleanup())
 	freeing := s.isFreeing(actions)
 
-	if len(s.Tasks) > 0 && s.below(levelEarly) {
+	if len(s.Tasks) > 0 && s.below(levelEarlyCleanup) {
 		actions = append(actions, Action{Step: RemoveContainers})
 	}
 	answers, unmet := s.admit(actions, freeing)
 	actions = append(actions, answers...)
 
-	// A task is blocked or ended only when no harmless way to free space is left.
-	var forWriter []Action
+	// A task is evicted only when no harmless way to free space is left.
+	var evictions []Action
 	if !freeing {
-		forWriter = s.giveWay(unmet)
+		evictions = s.evictIfNeeded(unmet)
 	}
-	if reason := s.whyUnhealthy(len(forWriter) > 0); reason != "" {
+	if reason := s.whyUnhealthy(len(evictions) > 0); reason != "" {
 		actions = append(actions, Action{Step: StopTakingTasks, Reason: reason})
 	}
-	// To choose a task to block or end, Decide needs the size of each task's files. Measuring them is slow, so it
-	// starts early, even while space is still being freed in other ways.
+	// Choosing a task to evict requires the size of each task's files. Scanning them is slow, so it starts early, while
+	// space is still being freed in other ways.
 	if len(s.Tasks) > 0 && (s.isShort() || len(unmet) > 0) {
-		actions = append(actions, Action{Step: CountFiles})
+		actions = append(actions, Action{Step: ScanFiles})
 	}
-	actions = append(actions, forWriter...)
+	actions = append(actions, evictions...)
 
 	slices.SortStableFunc(actions, func(a, b Action) int { return cmp.Compare(a.Step, b.Step) })
 	return actions
 }
 
-// neededForTasks returns how much disk space must be free for the node to accept tasks. The amount is higher once the
-// disk has run short, so that the node does not flip between healthy and unhealthy.
+// neededForTasks returns how much disk space must be free for the node to accept tasks. The amount is higher during a
+// shortage, so that the node does not flip between healthy and unhealthy.
 func (s *State) neededForTasks() Amount {
-	if s.WasShort && s.Now.Sub(s.BelowShortAt) < recoveryTimeout {
+	if s.WasShort && s.Now.Sub(s.BelowMinimumAt) < recoveryTimeout {
 		return s.at(levelRecovered)
 	}
-	return s.at(levelShort)
+	return s.at(levelMinimum)
 }
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations returns the actions that cancel two kinds of writing before they use up the space that tasks need:
-// downloading an image, and making a temporary copy of a sandbox's files in order to save them. A third kind, receiving
-// a task's input files, need not be cancelled, because it reserves space before it writes each piece.
+// revocations returns the actions that cancel downloads and saves before they use up the space that tasks need. The
+// writing of input files is never cancelled, because it reserves space for each piece before writing it.
 func (s *State) revocations() (actions []Action) {
-	for i, c := range s.Reservations {
+	for i, r := range s.Reservations {
 		switch {
-		case !c.granted() || c.revoked():
-		case c.Kind == Copy && s.below(levelLow):
-			actions = append(actions, Action{Step: RevokeCopy, Index: i, Err: ErrNoSpace})
-		case c.Kind == Download && s.below(levelReserve):
-			overflow := &Overflow{Resource: s.scarcer(s.lack(s.at(levelReserve))), Shared: s.runningDownloads() > 1}
+		case !r.granted() || r.revoked():
+		case r.Kind == SaveCopy && s.below(levelLow):
+			actions = append(actions, Action{Step: RevokeSaveCopy, Index: i, Err: ErrNoSpace})
+		case r.Kind == Download && s.below(levelDownloads):
+			overflow := &Overflow{Resource: s.scarcer(s.lack(s.at(levelDownloads))), Shared: s.runningDownloads() > 1}
 			actions = append(actions, Action{Step: RevokeDownload, Index: i, Err: overflow})
 		}
 	}
@@ -96,11 +94,11 @@ func (s *State) cleanup() []Action {
 	// leftover layers are deleted only while no download runs.
 	case wantsSpace && s.Cache.Partial && s.runningDownloads() == 0:
 		return []Action{{Step: DropPartial}}
-	case wantsSpace && s.copyIsGoing():
+	case wantsSpace && s.saveCopyWillBeDeleted():
 		return nil
 	case wantsSpace && s.Cache.Unused:
 		return []Action{{Step: RemoveImage}}
-	case s.Cache.Idle && !s.has(s.Size.times(idleShare)):
+	case s.Cache.Idle && !s.has(s.Size.times(preferredFreeShare)):
 		return []Action{{Step: RemoveIdleImage}}
 	}
 	return nil
@@ -110,44 +108,44 @@ func (s *State) cleanup() []Action {
 func (s *State) wantedFree() Amount {
 	wanted := s.at(levelLow)
 	if s.runningDownloads() > 0 {
-		wanted = s.at(levelEarly)
+		wanted = s.at(levelEarlyCleanup)
 	}
 	for i := range s.Reservations {
-		if c := &s.Reservations[i]; c.waiting() {
-			wanted = wanted.atLeast(s.wantedFor(c))
+		if r := &s.Reservations[i]; r.waiting() {
+			wanted = wanted.atLeast(s.wantedFor(r))
 		}
 	}
 	return wanted
 }
 
 func (s *State) runningDownloads() (n int) {
-	for _, c := range s.Reservations {
-		if c.Kind == Download && c.granted() {
+	for _, r := range s.Reservations {
+		if r.Kind == Download && r.granted() {
 			n++
 		}
 	}
 	return n
 }
 
-// copyIsGoing reports whether space will soon be freed by deleting a temporary copy that was made to save a sandbox.
-// That is the case if such a copy is about to be cancelled, or was cancelled a moment ago.
-func (s *State) copyIsGoing() bool {
-	return slices.ContainsFunc(s.Reservations, func(c Claim) bool {
-		if c.Kind != Copy || !c.granted() {
+// saveCopyWillBeDeleted reports whether the temporary copy of a sandbox's files will soon be deleted. That is the case
+// if the save that uses the copy is about to be cancelled, or was cancelled a moment ago.
+func (s *State) saveCopyWillBeDeleted() bool {
+	return slices.ContainsFunc(s.Reservations, func(r ReservationState) bool {
+		if r.Kind != SaveCopy || !r.granted() {
 			return false
 		}
-		if c.revoked() {
-			return s.isReleasing(c)
+		if r.revoked() {
+			return s.isReleasing(r)
 		}
 		return s.below(levelLow)
 	})
 }
 
-func (s *State) isReleasing(c Claim) bool {
-	return c.revoked() && s.Now.Sub(c.RevokedAt) < releaseTimeout
+func (s *State) isReleasing(r ReservationState) bool {
+	return r.revoked() && s.Now.Sub(r.RevokedAt) < releaseTimeout
 }
 
-// isFreeing reports whether space is being freed without harm to a task, either by the given actions or by earlier
+// isFreeing reports whether space is being freed without evicting a task, either by the given actions or by earlier
 // actions that have not finished.
 func (s *State) isFreeing(actions []Action) bool {
 	if s.Cache.Running != 0 || slices.ContainsFunc(s.Reservations, s.isReleasing) {
@@ -156,10 +154,9 @@ func (s *State) isFreeing(actions []Action) bool {
 	return len(actions) > 0
 }
 
-// whyUnhealthy returns the reason why the node must accept no new tasks, or "" if it may accept them. The argument
-// asking is true if Decide is about to make a task free disk space, by blocking its writes or by ending it (see
-// askFirst).
-func (s *State) whyUnhealthy(asking bool) string {
+// whyUnhealthy returns the reason why the node must accept no new tasks, or "" if it may accept them. The parameter
+// evicting is true if Decide has just decided to evict a task.
+func (s *State) whyUnhealthy(evicting bool) string {
 	needed := s.neededForTasks()
 	lack := s.lack(needed)
 	switch {
@@ -169,18 +166,17 @@ func (s *State) whyUnhealthy(asking bool) string {
 	case lack.Inodes > 0:
 		return fmt.Sprintf("the disk with %s has nearly no inodes left: %d are free, and tasks need %d",
 			s.Dir, s.Free.Inodes, needed.Inodes)
-	case asking || s.taskIsGivingWay():
+	case evicting || s.evictionIsRunning():
 		return "the disk with " + s.Dir + " has no space for an image or input files until a task has given way"
 	}
 	return ""
 }
 
-// taskIsGivingWay reports whether the node is still waiting for a task to free disk space. That is the case while a
-// sandbox is blocked from writing. It is also the case after a task was ended to free space, while its container is
-// being removed.
-func (s *State) taskIsGivingWay() bool {
+// evictionIsRunning reports whether the node is waiting for an evicted task to free its space. Either a sandbox is in
+// its grace period, or the container of an evicted task is being removed.
+func (s *State) evictionIsRunning() bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
-		return t.asked() && (!t.ended() || s.isBeingRemoved(&t))
+		return t.isBeingEvicted() && (!t.ended() || s.isBeingRemoved(&t))
 	})
 }
 

@@ -3,7 +3,7 @@
 // A Manager samples the free bytes and inodes of the agent's disks. It passes each sample to the pure function Decide,
 // together with a description of what occupies the disk. The Manager then carries out the actions that Decide returns.
 // Three kinds of writes must first get their space from Manager.Reserve: image downloads, tasks' input files, and the
-// temporary files that are written while a sandbox is saved as an image.
+// temporary copy of a sandbox's files that the agent makes to save the sandbox as an image.
 //
 // The table shows what happens as a disk fills up. The "minimum" is the free space that tasks need: 1 GiB or 5 % of the
 // disk, whichever is less. Each row applies to bytes and to inodes.
@@ -11,24 +11,25 @@
 //	free space below   what happens
 //	1/6 of the disk    Images that have been unused for a minute are removed.
 //	5.75 x minimum     Ended containers are removed at once. During a download, unused images are removed.
-//	2 x minimum        The layers of failed downloads are deleted. Saves that use a temporary file are cancelled.
+//	2 x minimum        The layers of failed downloads are deleted. Saves that use a temporary copy are cancelled.
 //	                   Then all unused images are removed, one at a time.
 //	1.25 x minimum     Running downloads are cancelled, and new ones wait for space.
 //	the minimum        A shortage begins. The node takes no new tasks, and input files wait for space.
-//	                   If nothing else can be removed, a task of the owner who occupies the most space is ended.
+//	                   If nothing else can be removed, a task of the owner who uses the most space is evicted.
 //
 // A shortage ends when 1.5 times the minimum is free again, or when the minimum has been free for a minute.
 //
-// A sandbox is not ended at once. It is first blocked from writing, and gets some time to delete files. The code says
-// that a task "gives way" when it is blocked or ended to free disk space.
+// To evict an ordinary task, the Manager ends it. To evict a sandbox, the Manager blocks its writes and gives it a
+// grace period for deleting files. The sandbox is ended only if the space is still needed after that period.
 //
 // The following files make the decisions. Their code reads neither the clock nor the disk.
 //
 //   - decide.go sets the order in which space is freed.
 //   - admit.go grants and refuses the requests of Manager.Reserve.
-//   - writer.go chooses the task to block or end, and says how long a sandbox gets to delete files.
+//   - usage.go adds up the space that each owner uses, and chooses the task to evict.
+//   - evict.go says when a task is evicted, and how long a sandbox's grace period is.
 //   - failure.go says whether a program has failed because others have filled the disk.
 //
-// The package also enforces each task's own disk limit (limit.go), because that too needs the size of the task's files.
-// The code calls one measurement of that size a "count".
+// The Manager learns the size of a task's files by scanning them, as du does (scanner.go). It uses the same scans to
+// enforce each task's own disk limit (limit.go).
 package disk

@@ -7,8 +7,8 @@ import (
 	"ecs/internal/task"
 )
 
-// failureDelay is the longest time that a program is expected to keep running after one of its writes has failed.
-const failureDelay = time.Minute
+// failureWindow is the longest time that a program is expected to keep running after one of its writes has failed.
+const failureWindow = time.Minute
 
 // Failure describes a program that has exited with an error.
 type Failure struct {
@@ -42,7 +42,7 @@ type history struct {
 	// lowest is the sample with the least free space since the free space fell below levelLow.
 	lowest Sample
 	// writers holds the tasks whose files took a noticeable amount of space when the disk was low. A task is kept here
-	// for failureDelay after it was last seen, even if its container has been removed.
+	// for failureWindow after it was last seen, even if its container has been removed.
 	writers map[task.AttemptID]pastWriter
 }
 
@@ -58,21 +58,21 @@ func (h *history) record(s *State) {
 	if !s.below(levelLow) {
 		return
 	}
-	isNew := s.Now.Sub(h.lowAt) > failureDelay
+	isNew := s.Now.Sub(h.lowAt) > failureWindow
 	if isNew {
 		h.writers = map[task.AttemptID]pastWriter{}
 	}
 	if isNew || s.below(levelFull) || s.headroom(0) < h.lowest.headroom(0) {
 		h.lowest = s.Sample
 	}
-	noticeable := s.at(writesNoticeable)
+	noticeable := s.at(noticeableWrites)
 	for _, t := range s.Tasks {
 		written := t.Written.atLeast(h.writers[t.ID].written)
 		if !written.minus(noticeable).isZero() {
 			h.writers[t.ID] = pastWriter{owner: t.Owner, written: written, seenAt: s.Now}
 		}
 	}
-	maps.DeleteFunc(h.writers, func(_ task.AttemptID, w pastWriter) bool { return s.Now.Sub(w.seenAt) > failureDelay })
+	maps.DeleteFunc(h.writers, func(_ task.AttemptID, w pastWriter) bool { return s.Now.Sub(w.seenAt) > failureWindow })
 
 	h.lowAt = s.Now
 	if s.isShort() {
@@ -87,11 +87,13 @@ func (h *history) record(s *State) {
 func (h *history) lacking() Resource { return h.lowest.scarcer(h.lowest.lack(h.lowest.at(levelLow))) }
 
 // explains reports whether a program has probably failed for lack of disk space. The kernel does not say whose writes
-// have failed, so explains accepts either of two signs. The first is that the disk was full shortly before the program
-// exited. The second is that the disk was low on space during the run, and the program printed a "no space" error. In
-// that case the disk may have been full only briefly, between two measurements.
+// have failed, so either of two signs is accepted:
+//
+//   - The disk was full shortly before the program exited.
+//   - The disk was low on space during the run, and the program printed a "no space" error. The disk may then have
+//     been full only briefly, between two samples.
 func (h *history) explains(f Failure, now time.Time) bool {
-	wasFull := h.fullAt.After(f.StartedAt) && now.Sub(h.fullAt) < failureDelay
+	wasFull := h.fullAt.After(f.StartedAt) && now.Sub(h.fullAt) < failureWindow
 	wasLow := h.lowAt.After(f.StartedAt)
 	return wasFull || wasLow && f.SaysNoSpace
 }
@@ -99,9 +101,11 @@ func (h *history) explains(f Failure, now time.Time) bool {
 // whoseFiles decides whether the disk was filled by the failed task's own files or by other files. If that is unclear,
 // it returns OthersFiles, which allows a retry. A needless retry does less harm than a task that fails for good.
 //
-// The task is at fault only if three conditions hold. The tasks of its owner have together written at least the
-// fraction fillerShare of the disk. They have written more than the tasks of all other owners together. And the failed
-// task has written at least half as much as any other task of its owner.
+// The failed task is at fault only if all of these hold:
+//
+//   - Its owner's tasks have together written at least the fraction blameShare of the disk.
+//   - They have written more than the tasks of all other owners together.
+//   - The failed task has written at least half as much as its owner's largest other task.
 func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
 	own := written.atLeast(h.writers[failed].written).of(r)
@@ -117,7 +121,7 @@ func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount
 		}
 	}
 	ofOwner += own
-	ownerHasFilled := ofOwner >= h.lowest.Size.times(fillerShare).of(r) && ofOwner > ofOtherOwners
+	ownerHasFilled := ofOwner >= h.lowest.Size.times(blameShare).of(r) && ofOwner > ofOtherOwners
 	if ownerHasFilled && 2*own >= largestOfOwner {
 		return OwnFiles
 	}

@@ -21,7 +21,7 @@ func TestWhoseFilesMadeAProgramFail(t *testing.T) {
 		"a larger neighbour":             {neighbour: 85_000, own: 15_000, want: OthersFiles},
 		"a neighbour that is gone since": {neighbour: 85_000, own: 15_000, exitsAfter: 30 * time.Second, want: OthersFiles},
 		"a full disk long ago":           {neighbour: 85_000, own: 15_000, exitsAfter: time.Hour, want: NotTheDisk},
-		"its own files, never counted":   {neighbour: 20_000, own: 80_000, want: OwnFiles},
+		"its own files, never scanned":   {neighbour: 20_000, own: 80_000, want: OwnFiles},
 	} {
 		onNode(t, 100_000-tt.foreign, func(n *testNode) {
 			failure := Failure{StartedAt: time.Now(), SaysNoSpace: tt.saysNoSpace}
@@ -91,7 +91,7 @@ func TestOnlyTheSmallTasksOfAnOwnerWhoHasFilledTheDiskAreRetried(t *testing.T) {
 func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		failure := Failure{StartedAt: time.Now()}
-		box := &program{owner: "hog", written: 97_000, sandbox: true, countTakes: 300 * time.Millisecond}
+		box := &program{owner: "hog", written: 97_000, sandbox: true, scanTakes: 300 * time.Millisecond}
 		failing := &program{owner: "ann"}
 		n.start(box, failing)
 		time.Sleep(2 * time.Second)

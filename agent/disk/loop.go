@@ -10,17 +10,16 @@ import (
 	"ecs/internal/task"
 )
 
-// These constants set the pause between two checks of a disk's free space. The agent assumes that a program writes at
-// most writeSpeed bytes per second. It checks again by the time such a program could exceed its task's disk limit, or
-// could bring the free space down to a level at which the agent must act.
-//
-// The pause is at most longestPause. It is at least fastPause while something could fill the disk: a running task, or a
-// writer that has reserved space, such as an image download. Otherwise it is at least slowPause.
+// These constants set the pause between two samples of a disk's free space. The next sample is due before a fast writer
+// could cross the next threshold, or exceed its task's disk limit.
 const (
+	// writeSpeed is the most that a program is assumed to write, in bytes per second.
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
-	slowPause    = 100 * time.Millisecond
-	fastPause    = 20 * time.Millisecond
+	// slowPause is the shortest pause while the agent knows of nothing that could soon fill the disk.
+	slowPause = 100 * time.Millisecond
+	// fastPause is the shortest pause while a running task or the holder of a reservation could soon fill the disk.
+	fastPause = 20 * time.Millisecond
 )
 
 // loop holds the state of Manager.Run. It repeatedly measures the free space of the disks, asks the function Decide
@@ -35,40 +34,38 @@ type loop struct {
 	due   time.Time // due is when the timer will fire for the next sample.
 
 	reservations reservations
-	counter      counter
+	scanner      scanner
 	cleaner      cleaner
 	history      history
 	delays       delays
 	// shortages has an entry for each disk that has less free space than tasks need. The key is the device number.
 	shortages map[uint64]shortage
 	reported  health
-	// reporting is locked while Manager.DiskUse measures an attempt's files, so that only one such measurement runs at
-	// a time.
+	// reporting is locked while Manager.DiskUse scans an attempt's files, so that only one such scan runs at a time.
 	reporting sync.Mutex
 }
 
 // shortage describes a period in which a disk has less free space than tasks need.
 type shortage struct {
-	began        time.Time
-	belowShortAt time.Time // belowShortAt is when the free space was last too low to accept new tasks (levelShort).
+	began          time.Time
+	belowMinimumAt time.Time // belowMinimumAt is when the free space was last below levelMinimum.
 }
 
 // health summarizes whether the node is unhealthy because of its disks. It is used to detect changes worth reporting.
 type health struct {
 	unhealthy bool
-	// short is true if a disk has less free space than tasks need. The node can be unhealthy even if short is false.
-	// That happens while the agent makes room for an image or for input files by ending a task or by blocking a
-	// sandbox's writes.
+	// short is true if a disk has less free space than tasks need. The node can be unhealthy even if short is false,
+	// while it evicts a task to make space for an image or for input files.
 	short bool
 }
 
 func newLoop(ctx context.Context, m *Manager, node Node) *loop {
 	l := &loop{ctx: ctx, manager: m, node: node, timer: time.NewTimer(0), shortages: map[uint64]shortage{}}
 	l.delays = newDelays()
-	l.counter = counter{
+	l.scanner = scanner{
 		attempts: map[task.AttemptID]*tracked{},
-		results:  make(chan count),
-		slots:    make(chan struct{}, parallelCounts),
+		results:  make(chan scanResult),
+		slots:    make(chan struct{}, parallelScans),
 		workers:  &l.workers,
 	}
 	l.cleaner = cleaner{cache: node.Cache, log: m.cfg.Log, results: make(chan bool), workers: &l.workers, partial: true}
@@ -87,23 +84,22 @@ type volume struct {
 
 // holds reports whether a reservation is for this disk.
 func (v volume) holds(r *Reservation) bool {
-	if r.claim.Kind == Download {
+	if r.state.Kind == Download {
 		return v.hasContainers
 	}
-	return slices.Contains(v.dirs, r.claim.Dir)
+	return slices.Contains(v.dirs, r.state.Dir)
 }
 
-// sample measures each disk of the agent once. It skips a disk that cannot be measured, and does not report it as
-// broken. That is left to the agent's health checks of the container engine and of its own state files (package
-// journal).
+// sample measures each disk of the agent once. It silently skips a disk that cannot be measured. Such a broken disk is
+// reported elsewhere, by the health checks of the container engine and of the agent's journal.
 func (l *loop) sample() (volumes []volume) {
 	cfg := &l.manager.cfg
 	containers, other := l.node.EngineDirs()
 	nodeDirs := slices.Compact([]string{containers, other, cfg.DataDir})
 	dirs := slices.Clone(nodeDirs)
 	for _, r := range l.reservations {
-		if r.claim.Kind != Download && !slices.Contains(dirs, r.claim.Dir) {
-			dirs = append(dirs, r.claim.Dir)
+		if r.state.Kind != Download && !slices.Contains(dirs, r.state.Dir) {
+			dirs = append(dirs, r.state.Dir)
 		}
 	}
 	for _, dir := range dirs {
@@ -137,13 +133,13 @@ func (l *loop) decide() {
 	for _, v := range volumes {
 		var tasks []*tracked
 		if v.hasContainers {
-			l.counter.observe(v.Sample)
+			l.scanner.observe(v.Sample)
 			tasks = l.trackTasks()
 		}
 		reason = cmp.Or(reason, l.decideFor(v, tasks))
 		if v.hasContainers {
-			headroom := enforcer{&l.counter}.enforceLimits(l.ctx)
-			l.counter.startDueCounts(l.ctx)
+			headroom := enforcer{&l.scanner}.enforceLimits(l.ctx)
+			l.scanner.startDueScans(l.ctx)
 			pause = min(pause, timeToWrite(headroom, slowPause))
 		}
 		pause = min(pause, l.pauseFor(v))
@@ -162,22 +158,22 @@ func (l *loop) decideSoon() {
 	}
 }
 
-// decideIfLow calls decide to bring l.history up to date. It does nothing if all disks have plenty of space, because
-// the history records only low space.
+// decideIfLow brings l.history up to date by calling decide. The history records only times of low space, so the call
+// is skipped if all disks have plenty.
 func (l *loop) decideIfLow() {
 	if slices.ContainsFunc(l.sample(), func(v volume) bool { return v.below(levelLow) }) {
 		l.decide()
 	}
 }
 
-// trackTasks asks the node for the attempts whose containers have not been removed yet. It updates l.counter.attempts
-// from the result, and returns those attempts.
+// trackTasks asks the node for the attempts whose containers have not been removed yet. It passes them to the scanner,
+// and returns all attempts that the scanner tracks.
 func (l *loop) trackTasks() []*tracked {
 	if attempts, err := l.node.Attempts(); err == nil {
-		l.counter.update(attempts)
+		l.scanner.update(attempts)
 	}
-	tasks := make([]*tracked, 0, len(l.counter.attempts))
-	for _, t := range l.counter.attempts {
+	tasks := make([]*tracked, 0, len(l.scanner.attempts))
+	for _, t := range l.scanner.attempts {
 		tasks = append(tasks, t)
 	}
 	return tasks
@@ -186,10 +182,10 @@ func (l *loop) trackTasks() []*tracked {
 // find returns the attempt with the given ID, or nil if there is none. It refreshes the list of attempts if necessary,
 // so it also finds an attempt that has only just started.
 func (l *loop) find(id task.AttemptID) *tracked {
-	if t := l.counter.attempts[id]; t == nil || t.Container == nil {
+	if t := l.scanner.attempts[id]; t == nil || t.Container == nil {
 		l.trackTasks()
 	}
-	return l.counter.attempts[id]
+	return l.scanner.attempts[id]
 }
 
 // decideFor calls Decide for one disk and carries out the actions. It returns why the node must stop taking tasks, or
@@ -204,19 +200,19 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 	}
 	if v.hasContainers {
 		l.history.record(&s)
-		l.counter.keepUpToDate(hasStep(actions, CountFiles))
+		l.scanner.setScanAll(hasStep(actions, ScanFiles))
 		l.manager.setRemovalsNeeded(hasStep(actions, RemoveContainers))
 	}
 	for _, a := range actions {
 		switch a.Step {
 		case RemoveIdleImage, DropPartial, RemoveImage:
 			l.cleaner.start(l.ctx, a.Step, v.Sample)
-		case RevokeCopy, RevokeDownload:
+		case RevokeSaveCopy, RevokeDownload:
 			held[a.Index].revoke(a.Err)
 		case Answer:
 			r := held[a.Index]
-			if !r.claim.granted() {
-				r.Available = s.Free.minus(s.at(levelReserve)).minus(s.reservedByOthers(&s.Reservations[a.Index]))
+			if !r.state.granted() {
+				r.Available = s.Free.minus(s.at(levelDownloads)).minus(s.reservedByOthers(&s.Reservations[a.Index]))
 			}
 			r.respond(a.Err)
 		case StopTakingTasks:
@@ -224,38 +220,38 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 				unhealthy = a.Reason
 			}
 		case BlockSandbox:
-			enforcer{&l.counter}.blockForNode(l.ctx, tasks[a.Index], a.Resource)
+			enforcer{&l.scanner}.blockForEviction(l.ctx, tasks[a.Index], a.Resource)
 		case EndTask:
-			enforcer{&l.counter}.endForNode(tasks[a.Index], a.Reason)
+			enforcer{&l.scanner}.endForEviction(tasks[a.Index], a.Reason)
 		}
 	}
 	return unhealthy
 }
 
 // stateOf builds the State from which Decide chooses the actions for the disk v. If v holds the containers, stateOf
-// also updates l.counter and l.delays.
+// also updates l.scanner and l.delays.
 func (l *loop) stateOf(v volume, held []*Reservation, tasks []*tracked) State {
 	s := State{Sample: v.Sample, Now: time.Now()}
 	current, wasShort := l.shortages[v.Device]
 	s.WasShort = wasShort
-	s.BelowShortAt = current.belowShortAt
+	s.BelowMinimumAt = current.belowMinimumAt
 	for _, r := range held {
-		s.Reservations = append(s.Reservations, r.claim)
+		s.Reservations = append(s.Reservations, r.state)
 	}
 	if !v.hasContainers {
 		return s
 	}
-	l.counter.setShort(s.isShort())
+	l.scanner.setShort(s.isShort())
 	s.WasFull = wasShort && !l.history.fullAt.Before(current.began)
-	s.Cache = l.cleaner.state(v.Sample, l.counter.lastRemoval)
-	s.CountingSince = l.counter.since
+	s.Cache = l.cleaner.state(v.Sample, l.scanner.lastRemoval)
+	s.ScanningAllSince = l.scanner.allSince
 	s.QueuedOwners = *l.manager.queuedOwners.Load()
 	s.Tasks = make([]Task, len(tasks))
 	for i, t := range tasks {
-		s.Tasks[i] = l.counter.describe(t)
+		s.Tasks[i] = l.scanner.describe(t)
 	}
 	l.delays.update(&s)
-	s.Delays = l.delays.total
+	s.DelayCaused = l.delays.total
 	return s
 }
 
@@ -268,15 +264,15 @@ func (l *loop) recordShortage(s *State) {
 	if !s.WasShort {
 		current.began = s.Now
 	}
-	if s.below(levelShort) {
-		current.belowShortAt = s.Now
+	if s.below(levelMinimum) {
+		current.belowMinimumAt = s.Now
 	}
 	l.shortages[s.Device] = current
 }
 
-// setUnhealthy tells the node why its disks make it unhealthy. An empty reason means that they do not. A call is
-// ignored if only the text of the reason has changed, for example the number of free bytes in it. Otherwise each new
-// text would cost a write to the cluster's Raft log.
+// setUnhealthy tells the node why its disks make it unhealthy. An empty reason means that the disks are fine. A change
+// that affects only the text, such as the number of free bytes in it, is not passed on. Each new text would cost a
+// write to the cluster's Raft log.
 func (l *loop) setUnhealthy(reason string) {
 	now := health{unhealthy: reason != "", short: len(l.shortages) > 0}
 	if now == l.reported {
@@ -291,13 +287,16 @@ func (l *loop) setUnhealthy(reason string) {
 func (l *loop) pauseFor(v volume) time.Duration {
 	switch {
 	case slices.ContainsFunc(l.reservations, func(r *Reservation) bool { return v.holds(r) }):
-		return min(slowPause, timeToWrite(v.headroom(levelEarly), fastPause))
+		return min(slowPause, timeToWrite(v.headroom(levelEarlyCleanup), fastPause))
 	case !v.hasContainers:
 		return longestPause
-	case len(l.counter.attempts) > 0:
-		return min(timeToWrite(v.headroom(levelEarly), slowPause), timeToWrite(v.headroom(levelShort), fastPause))
+	case len(l.scanner.attempts) > 0:
+		return min(
+			timeToWrite(v.headroom(levelEarlyCleanup), slowPause),
+			timeToWrite(v.headroom(levelMinimum), fastPause),
+		)
 	}
-	return timeToWrite(v.headroom(levelShort), slowPause)
+	return timeToWrite(v.headroom(levelMinimum), slowPause)
 }
 
 // timeToWrite returns how long it takes to write the given number of bytes at writeSpeed. The result is never less than

@@ -13,9 +13,8 @@ import (
 
 // Config holds the settings of a Manager.
 type Config struct {
-	// DataDir tells the Manager which disk holds the agent's own data. It can be any directory on that disk. That data
-	// consists of the agent's state files (package journal), the tasks' input files, and the temporary copies that are
-	// made while sandboxes are saved.
+	// DataDir is any directory on the disk that holds the agent's own data: its journal, the tasks' input files, and
+	// the temporary copies that are made while sandboxes are saved.
 	DataDir string
 	// Measure returns the size and the free space of the disk that holds dir. The default is this package's function
 	// Measure.
@@ -73,8 +72,8 @@ func (m *Manager) Run(ctx context.Context, node Node) {
 		case ok := <-l.cleaner.results:
 			l.cleaner.finish(ok)
 			l.decide()
-		case result := <-l.counter.results:
-			if l.counter.finish(result) {
+		case result := <-l.scanner.results:
+			if l.scanner.finish(result) {
 				l.decideSoon()
 			}
 		case <-ctx.Done():
@@ -121,11 +120,11 @@ func (m *Manager) setRemovalsNeeded(needed bool) {
 
 // WasShortSince reports whether the containers' disk has been short of space at some point after the given time. Short
 // means that less was free than the node needs to take tasks.
-func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short bool) {
+func (m *Manager) WasShortSince(ctx context.Context, allSince time.Time) (short bool) {
 	// If m.do fails, the function below has not run, and short stays false.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()
-		short = !l.history.shortAt.Before(since)
+		short = !l.history.shortAt.Before(allSince)
 	})
 	return short
 }
@@ -133,9 +132,9 @@ func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short boo
 // Explain says whether an attempt's program failed because the disk was full, and whose files filled the disk. The
 // caller must not have removed the attempt's container yet.
 //
-// If the disk was full, Explain waits up to countTimeout for the other tasks' files to be measured. The wait also
-// delays the removal of the failed task's files, which is intended. Removing them could end the shortage before the
-// Manager has found and stopped the task that caused it.
+// If the disk was full, Explain waits up to scanTimeout for scans of the other tasks' files. The failed task's files
+// stay on the disk meanwhile, which is intended. Removing them could end the shortage before the Manager has found and
+// evicted the task that caused it.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
 	exitedAt := time.Now()
 	var failed *Attempt
@@ -157,7 +156,7 @@ func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (ca
 	for pending := true; pending; {
 		err := m.do(ctx, func(l *loop) {
 			l.decideIfLow()
-			pending = l.counter.isBusy()
+			pending = l.scanner.isBusy()
 			cause = l.history.whoseFiles(id, failed.Owner, written)
 			lacking = l.history.lacking()
 		})
@@ -168,14 +167,14 @@ func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (ca
 	return cause, lacking
 }
 
-// sizeAfterExit measures the files of a container whose program has exited. It gives up after countTimeout, so the
-// result may be too low.
+// sizeAfterExit scans the files of a container whose program has exited. It gives up after scanTimeout, so the result
+// may be too low.
 func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
 	sizer, ok := container.(runtime.LayerSizer)
 	if !ok {
 		return Amount{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	// The error is ignored, although the size may then be too low. At worst, Explain blames other tasks for the full
 	// disk, and this task is retried needlessly.

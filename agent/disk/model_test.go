@@ -16,34 +16,34 @@ type model struct {
 	now    time.Time
 	size   Amount
 
-	foreign Amount   // foreign is the size of the files that do not belong to the agent or its tasks.
-	partial Amount   // partial is the size of the layers that failed downloads have left.
-	unused  []Amount // unused holds the size of each image that no task uses.
-	tasks   []*modelTask
-	claims  []*modelClaim
-	queued  []string
+	foreign      Amount   // foreign is the size of the files that do not belong to the agent or its tasks.
+	partial      Amount   // partial is the size of the layers that failed downloads have left.
+	unused       []Amount // unused holds the size of each image that no task uses.
+	tasks        []*modelTask
+	reservations []*modelReservation
+	queued       []string
 
-	running       Step
-	lastProgress  time.Time
-	short         bool
-	belowShortAt  time.Time
-	wasFull       bool
-	delays        delays
-	countingSince time.Time
+	running          Step
+	lastProgress     time.Time
+	short            bool
+	belowMinimumAt   time.Time
+	wasFull          bool
+	delays           delays
+	scanningAllSince time.Time
 }
 
 type modelTask struct {
 	Task
-	// files is the real size of the task's files. Decide sees only the last measured size, Task.Written.
+	// files is the real size of the task's files. Decide sees only the size at the last scan, Task.Written.
 	files Amount
-	// countTakes is how long it takes to measure the task's files. The measurement never times out in the model.
-	countTakes time.Duration
+	// scanTakes is how long it takes to scan the task's files. A scan never times out in the model.
+	scanTakes time.Duration
 	// cleansUp is true if the task deletes its files once it is blocked from writing.
 	cleansUp bool
 }
 
-type modelClaim struct {
-	Claim
+type modelReservation struct {
+	ReservationState
 	files Amount // files is how much of the requested disk space has already been filled.
 }
 
@@ -68,7 +68,7 @@ func newModel(seed uint64) *model {
 		m.addTask(i, layers)
 	}
 	for range r.IntN(4) {
-		m.addClaim()
+		m.addReservation()
 	}
 	m.queued = modelOwners[:r.IntN(3)]
 
@@ -84,8 +84,7 @@ func newModel(seed uint64) *model {
 	return m
 }
 
-// someAmount returns a random amount of disk space. It is at most the free space that a node needs in order to accept
-// tasks (levelShort), and is usually much less.
+// someAmount returns a random amount of disk space. It is at most levelMinimum, and usually much less.
 func (m *model) someAmount() Amount {
 	part := func() Amount { return Sample{Size: m.size}.at(level(m.random.Float64() * m.random.Float64())) }
 	return Amount{Bytes: part().Bytes, Inodes: part().Inodes}
@@ -100,14 +99,14 @@ func (m *model) addTask(number int, layers []Layer) {
 	t.HasLimit = r.IntN(3) == 0
 	t.IsSandbox = r.IntN(2) == 0
 	t.Layers = layers[r.IntN(len(layers)):][:r.IntN(2)]
-	t.countTakes = time.Duration(r.IntN(5)) * time.Second
+	t.scanTakes = time.Duration(r.IntN(5)) * time.Second
 	t.cleansUp = r.IntN(3) == 0
 	m.tasks = append(m.tasks, t)
 }
 
-func (m *model) addClaim() {
+func (m *model) addReservation() {
 	r := m.random
-	c := &modelClaim{}
+	c := &modelReservation{}
 	c.Kind = Kind(r.IntN(3))
 	c.Owner = modelOwners[r.IntN(len(modelOwners))]
 	c.Need = m.someAmount()
@@ -119,7 +118,7 @@ func (m *model) addClaim() {
 		c.GrantedAt = m.now
 		c.files = m.someAmount()
 	}
-	m.claims = append(m.claims, c)
+	m.reservations = append(m.reservations, c)
 }
 
 func (m *model) sample() Sample {
@@ -127,7 +126,7 @@ func (m *model) sample() Sample {
 	for _, image := range m.unused {
 		used = used.plus(image)
 	}
-	for _, c := range m.claims {
+	for _, c := range m.reservations {
 		used = used.plus(c.files)
 	}
 	for _, t := range m.tasks {
@@ -151,18 +150,18 @@ func (m *model) layersInUse() map[string]Amount {
 
 func (m *model) state() State {
 	s := State{Sample: m.sample(), Now: m.now, WasShort: m.short, WasFull: m.wasFull}
-	s.CountingSince = m.countingSince
+	s.ScanningAllSince = m.scanningAllSince
 	s.QueuedOwners = m.queued
-	s.BelowShortAt = m.belowShortAt
-	s.Delays = m.delays.total
+	s.BelowMinimumAt = m.belowMinimumAt
+	s.DelayCaused = m.delays.total
 	s.Cache = CacheState{Partial: !m.partial.isZero(), Unused: len(m.unused) > 0, Running: m.running}
 	s.Cache.LastProgress = m.lastProgress
-	for _, c := range m.claims {
-		s.Reservations = append(s.Reservations, c.Claim)
+	for _, c := range m.reservations {
+		s.Reservations = append(s.Reservations, c.ReservationState)
 	}
 	for _, t := range m.tasks {
-		t.Outdated = !t.ended() && (m.countingSince.IsZero() || m.now.Sub(m.countingSince) < t.countTakes)
-		if !t.Outdated {
+		t.SizeIsStale = !t.ended() && (m.scanningAllSince.IsZero() || m.now.Sub(m.scanningAllSince) < t.scanTakes)
+		if !t.SizeIsStale {
 			t.Written = t.files
 		}
 		s.Tasks = append(s.Tasks, t.Task)
@@ -174,36 +173,36 @@ func (m *model) state() State {
 func (m *model) apply(s State, actions []Action) {
 	m.short = s.isShort()
 	m.wasFull = m.short && (m.wasFull || s.below(levelFull))
-	if s.below(levelShort) {
-		m.belowShortAt = m.now
+	if s.below(levelMinimum) {
+		m.belowMinimumAt = m.now
 	}
 	m.delays.update(&s)
 	m.finishEarlierActions()
-	counting := false
+	scanning := false
 	for _, a := range actions {
 		switch a.Step {
 		case DropPartial, RemoveImage:
 			m.running = a.Step
-		case RevokeCopy, RevokeDownload:
-			m.claims[a.Index].RevokedAt = m.now
+		case RevokeSaveCopy, RevokeDownload:
+			m.reservations[a.Index].RevokedAt = m.now
 		case Answer:
-			m.claims[a.Index].recordAnswer(a.Err, m.now)
-		case CountFiles:
-			counting = true
+			m.reservations[a.Index].recordAnswer(a.Err, m.now)
+		case ScanFiles:
+			scanning = true
 		case BlockSandbox:
-			m.tasks[a.Index].AskedAt = m.now
+			m.tasks[a.Index].EvictionBegan = m.now
 		case EndTask:
-			m.tasks[a.Index].AskedAt = m.now
+			m.tasks[a.Index].EvictionBegan = m.now
 			m.tasks[a.Index].EndedAt = m.now
 		}
 	}
-	if !counting {
-		m.countingSince = time.Time{}
-	} else if m.countingSince.IsZero() {
-		m.countingSince = m.now
+	if !scanning {
+		m.scanningAllSince = time.Time{}
+	} else if m.scanningAllSince.IsZero() {
+		m.scanningAllSince = m.now
 	}
 	m.now = m.now.Add(time.Duration(500+m.random.IntN(3000)) * time.Millisecond)
-	m.endClaims()
+	m.endReservations()
 	m.updateTasks()
 }
 
@@ -218,10 +217,10 @@ func (m *model) finishEarlierActions() {
 	m.running = 0
 }
 
-// endClaims removes the claims (requests for disk space) that were refused or revoked. It also removes those that were
-// granted more than 20 seconds ago, because the model assumes that their writes are finished.
-func (m *model) endClaims() {
-	m.claims = slices.DeleteFunc(m.claims, func(c *modelClaim) bool {
+// endReservations removes the reservations that were refused or revoked. It also removes those that were granted more
+// than 20 seconds ago, because the model assumes that their writes are finished.
+func (m *model) endReservations() {
+	m.reservations = slices.DeleteFunc(m.reservations, func(c *modelReservation) bool {
 		done := c.granted() && m.now.Sub(c.GrantedAt) > 20*time.Second
 		if c.Kind == Download && (done || c.revoked()) {
 			m.partial = m.partial.plus(c.files)
@@ -243,18 +242,18 @@ func (m *model) updateTasks() {
 		}
 	}
 	for _, t := range m.tasks {
-		if t.asked() && !t.ended() && t.cleansUp {
+		if t.isBeingEvicted() && !t.ended() && t.cleansUp {
 			t.files = Amount{}
 		}
-		if m.countingSince.IsZero() && !t.ended() {
-			t.AskedAt = time.Time{}
+		if m.scanningAllSince.IsZero() && !t.ended() {
+			t.EvictionBegan = time.Time{}
 		}
 	}
 }
 
-// heldBy returns, for each owner, how many bytes or inodes the owner's running tasks really occupy. It does not use the
-// production code for this (holdings.go), so that the tests can compare the two results.
-func (m *model) heldBy(r Resource) map[string]int64 {
+// usageByOwner returns how many bytes or inodes each owner's running tasks really occupy. It is independent of the
+// production code in usage.go, so that the tests can check that code.
+func (m *model) usageByOwner(r Resource) map[string]int64 {
 	held := map[string]int64{}
 	users := map[string][]string{}
 	for _, t := range m.tasks {

@@ -43,13 +43,13 @@ type program struct {
 	runtime.Container
 	node *testNode
 
-	owner      string
-	written    int64
-	perSecond  int64 // perSecond is how many MiB the program adds to its files each second.
-	countTakes time.Duration
-	image      string // image names the only layer of the program's image. The layer has 4,000 MiB.
-	limit      int64
-	sandbox    bool
+	owner     string
+	written   int64
+	perSecond int64 // perSecond is how many MiB the program adds to its files each second.
+	scanTakes time.Duration
+	image     string // image names the only layer of the program's image. The layer has 4,000 MiB.
+	limit     int64
+	sandbox   bool
 
 	began   time.Time
 	endedAt time.Time
@@ -188,7 +188,7 @@ func (p *program) size() int64 {
 // Written returns the size of the program's files. As with a real container, the result is 0 once the program has
 // ended.
 func (p *program) Written(ctx context.Context) (written runtime.Written, err error) {
-	if err := wait.Sleep(ctx, p.countTakes); err != nil {
+	if err := wait.Sleep(ctx, p.scanTakes); err != nil {
 		return written, err
 	}
 	p.node.with(func() {

@@ -13,9 +13,8 @@ const propertySeeds = 400
 // runModels simulates many random disks, and calls check with each result of Decide. The argument last is true in the
 // final call of each simulation.
 //
-// A simulation ends when nothing has happened for a while, or at a time limit. On a nearly full disk, the agent gives a
-// sandbox up to longGrace to delete files before it ends the sandbox. The time limit is long enough for that to happen
-// to every task, one after the other.
+// A simulation ends when nothing has happened for a while, or at a time limit. The limit is long enough to evict all
+// tasks one after the other, even if each gets the longest grace period.
 func runModels(t *testing.T, check func(m *model, s State, actions []Action, last bool)) {
 	t.Helper()
 	seen := map[Step]int{}
@@ -26,10 +25,10 @@ func runModels(t *testing.T, check func(m *model, s State, actions []Action, las
 			s := m.state()
 			actions := Decide(s)
 			quiet++
-			if len(s.Reservations) > 0 || s.taskIsGivingWay() || s.Cache.Running != 0 {
+			if len(s.Reservations) > 0 || s.evictionIsRunning() || s.Cache.Running != 0 {
 				quiet = 0
 			}
-			last := m.now.After(end) || quiet > 2*int(countTimeout.Seconds())
+			last := m.now.After(end) || quiet > 2*int(scanTimeout.Seconds())
 			check(m, s, actions, last)
 			if t.Failed() {
 				t.Fatalf("seed %d: the state %+v has the actions %+v", seed, s, actions)
@@ -60,7 +59,7 @@ func TestAnOwnerWhoHoldsLessNeverGivesWayFirst(t *testing.T) {
 			if strings.Contains(a.Reason, "inodes") {
 				lacking = Inodes
 			}
-			held, owner := m.heldBy(lacking), s.Tasks[a.Index].Owner
+			held, owner := m.usageByOwner(lacking), s.Tasks[a.Index].Owner
 			for other, more := range held {
 				if more > held[owner] {
 					t.Errorf("%s gives way with %d, although %s holds %d", owner, held[owner], other, more)
@@ -78,13 +77,13 @@ func TestNothingIsKilledWhileSomethingUnusedCouldGo(t *testing.T) {
 		if len(m.unused) > 0 {
 			t.Error("a task gives way before an unused image")
 		}
-		// Before the agent ends or blocks a task, it must delete the layers that failed image downloads have left
-		// behind. It can delete them only while no download runs.
+		// Before the agent evicts a task, it must delete the layers that failed image downloads have left behind. It
+		// can delete them only while no download runs.
 		if !m.partial.isZero() && s.runningDownloads() == 0 {
 			t.Error("a task gives way before the remains of a download")
 		}
-		for _, c := range m.claims {
-			if s.below(levelReserve) && c.granted() && c.Kind != Input {
+		for _, c := range m.reservations {
+			if s.below(levelDownloads) && c.granted() && c.Kind != Input {
 				t.Errorf("a task gives way before the reservation %+v", c.Request)
 			}
 		}
@@ -95,7 +94,7 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 	runModels(t, func(m *model, s State, actions []Action, last bool) {
 		i := slices.IndexFunc(actions, func(a Action) bool { return a.Step == StopTakingTasks })
 		if i < 0 {
-			if s.below(levelShort) || hasStep(actions, BlockSandbox, EndTask) {
+			if s.below(levelMinimum) || hasStep(actions, BlockSandbox, EndTask) {
 				t.Error("the node takes tasks")
 			}
 		} else if reason := actions[i].Reason; !strings.Contains(reason, "the disk with /d") {
@@ -124,7 +123,7 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 			t.Error("the shortage lasts although something unused could go")
 		}
 		for _, task := range m.tasks {
-			if task.files.of(lacking) >= s.at(writesSignificant).of(lacking) {
+			if task.files.of(lacking) >= s.at(significantWrites).of(lacking) {
 				t.Errorf("the shortage lasts although task %s has written much", task.ID.Task)
 			}
 		}
@@ -133,7 +132,7 @@ func TestEveryShortageEndsOrTheNodeNamesIt(t *testing.T) {
 
 func TestGrantsLeaveTheSpaceThatTasksNeed(t *testing.T) {
 	runModels(t, func(_ *model, s State, actions []Action, _ bool) {
-		needed := s.at(levelShort)
+		needed := s.at(levelMinimum)
 		for _, a := range actions {
 			if a.Step != Answer || a.Err != nil {
 				continue
@@ -142,7 +141,7 @@ func TestGrantsLeaveTheSpaceThatTasksNeed(t *testing.T) {
 			if !s.has(needed.plus(c.Need)) {
 				t.Errorf("%+v is granted, and the grants before it need %+v", c.Request, needed)
 			}
-			if c.Kind != Copy {
+			if c.Kind != SaveCopy {
 				needed = needed.plus(c.Need)
 			}
 		}

@@ -19,10 +19,10 @@ const (
 	Download Kind = iota
 	// Input reserves space for the files that a caller sends for a task.
 	Input
-	// Copy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. A save
-	// also works without the copy, so such a request never waits for space, and nothing is removed to make room for it.
-	// The Manager can revoke the reservation.
-	Copy
+	// SaveCopy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. A
+	// save also works without the copy, so such a request never waits for space, and nothing is removed for it. The
+	// Manager can revoke a SaveCopy.
+	SaveCopy
 )
 
 var (
@@ -48,20 +48,20 @@ func (*Overflow) Error() string { return "the disk has filled up during the down
 // Request asks for disk space.
 type Request struct {
 	Kind  Kind
-	Dir   string // Dir is the existing directory to which an Input or a Copy is written.
+	Dir   string // Dir is the existing directory to which an Input or a SaveCopy is written.
 	Owner string
 	Task  task.ID // Task is the task that needs the space. It is empty if no task waits for the space.
 	Need  Amount  // Need is how much the requester is going to write.
 
 	// LastResort says that the task cannot go to another node. The request then waits for as long as there is a chance
-	// that space will be freed. To make room, the Manager may even end the tasks of another owner, if that owner uses
-	// more of the disk than the requester.
+	// that space will be freed. The Manager may even evict tasks for it, if their owner uses more of the disk than the
+	// requester does.
 	LastResort bool
 	// Overflowed says that an earlier try of this download was cancelled because the disk filled up. Need is then
 	// probably too low.
 	Overflowed bool
-	// Revoke is called if a Download or a Copy has to stop. It must not block. The requester must then delete what it
-	// has written, and end the reservation.
+	// Revoke is called if a Download or a SaveCopy has to stop. It must not block. The requester must then delete what
+	// it has written, and end the reservation.
 	Revoke func(why error)
 }
 
@@ -72,8 +72,8 @@ type Reservation struct {
 	Available Amount
 
 	manager *Manager
-	claim   Claim // Only the goroutine of Manager.Run may use claim.
-	ended   bool  // Only the goroutine of Manager.Run may use ended.
+	state   ReservationState // Only the goroutine of Manager.Run may use state.
+	ended   bool             // Only the goroutine of Manager.Run may use ended.
 	// answer delivers the grant or refusal to Resize. Each call of Resize makes a new channel with a buffer of one.
 	answer chan error
 }
@@ -82,7 +82,7 @@ type Reservation struct {
 // ErrTryElsewhere, or with the cause of ctx if ctx ends. Every request is granted if the Manager is nil or cannot
 // measure the disk.
 func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) {
-	r := &Reservation{manager: m, claim: Claim{Request: q}}
+	r := &Reservation{manager: m, state: ReservationState{Request: q}}
 	if err := r.Resize(ctx, q.Need); err != nil {
 		r.Release()
 		return nil, err
@@ -94,8 +94,8 @@ func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) 
 // as Reserve. If the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop
 // writing.
 //
-// A download that has begun does not pause while Resize waits, so a long wait could fill the disk. For such a download,
-// Resize therefore waits only for the removal of unused images. It fails if the space is still too small.
+// A running download keeps writing while Resize waits, so a long wait could fill the disk. For such a download, Resize
+// waits only while unused images are being removed, and then fails if too little space is free.
 func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	if r.manager == nil {
 		return nil
@@ -132,7 +132,7 @@ func (r *Reservation) end(leftPartial bool) {
 	// This call fails only if the manager has stopped, and then no reservation matters any more.
 	_ = r.manager.do(context.Background(), func(l *loop) {
 		l.reservations.remove(r)
-		if r.claim.Kind == Download && r.claim.granted() {
+		if r.state.Kind == Download && r.state.granted() {
 			l.cleaner.downloadEnded(leftPartial)
 		}
 		l.decideSoon()
@@ -150,15 +150,15 @@ func NextPiece(size int64) int64 {
 type reservations []*Reservation
 
 func (all *reservations) ask(r *Reservation, need Amount) {
-	if r.ended || r.claim.revoked() {
+	if r.ended || r.state.revoked() {
 		r.answer <- ErrNoSpace
 		return
 	}
 	if !slices.Contains(*all, r) {
 		*all = append(*all, r)
 	}
-	r.claim.Need = need
-	r.claim.WaitingSince = time.Now()
+	r.state.Need = need
+	r.state.WaitingSince = time.Now()
 }
 
 func (all *reservations) remove(r *Reservation) {
@@ -168,14 +168,14 @@ func (all *reservations) remove(r *Reservation) {
 
 // respond sends a grant or a refusal to the call of Resize that waits for it, if there is one. err is nil for a grant.
 func (r *Reservation) respond(err error) {
-	if r.claim.waiting() {
-		r.claim.recordAnswer(err, time.Now())
+	if r.state.waiting() {
+		r.state.recordAnswer(err, time.Now())
 		r.answer <- err
 	}
 }
 
 func (r *Reservation) revoke(why error) {
-	r.claim.RevokedAt = time.Now()
-	r.claim.Revoke(why)
+	r.state.RevokedAt = time.Now()
+	r.state.Revoke(why)
 	r.respond(why)
 }

@@ -38,8 +38,8 @@ func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	}
 }
 
-// with1000 is the free space, in MiB, at which a test node has room for 1,000 MiB of downloads. Downloads must leave
-// the other 1,280 MiB free.
+// with1000 is the free space, in MiB, at which a test node can download 1,000 MiB. Downloads must leave the other 1,280
+// MiB free.
 const with1000 = 2280
 
 func TestASlowDownloadDoesNotKeepItsSpaceFromOthers(t *testing.T) {
@@ -56,7 +56,7 @@ func TestUnusedImagesGoForAReservationThatCanFit(t *testing.T) {
 	onNode(t, 9000, func(n *testNode) {
 		n.with(func() { n.images = []int64{2000, 2000, 2000} })
 		n.wantAnswer(download("ann", 200_000), ErrNoSpace, 0)
-		n.wantAnswer(Request{Kind: Copy, Need: Amount{Bytes: 2000 * mib}}, ErrNoSpace, 0)
+		n.wantAnswer(Request{Kind: SaveCopy, Need: Amount{Bytes: 2000 * mib}}, ErrNoSpace, 0)
 		if len(n.images) != 3 {
 			t.Errorf("%d images are left, want all", len(n.images))
 		}
@@ -104,7 +104,7 @@ func TestOnlyALargerOwnerGivesWayToAReservation(t *testing.T) {
 			}
 		})
 		n.wantAnswer(lastResort(download("ann", 2000)), nil, maxDelay+removalTakes)
-		time.Sleep(freeingDelay + longestPause)
+		time.Sleep(keepAfterRemoval + longestPause)
 		if !box.wasKilled() || !n.isHealthy() {
 			t.Errorf("the sandbox was ended: %t, and the node says %q", box.wasKilled(), n.unhealthy)
 		}

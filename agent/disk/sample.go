@@ -57,31 +57,31 @@ const (
 type level float64
 
 const (
-	// When the free space is below levelEarly, the containers of finished tasks are removed at once. If an image is
-	// being downloaded, unused images are removed too. This threshold is high because writing files is faster than
+	// When the free space is below levelEarlyCleanup, the containers of finished tasks are removed at once. If an image
+	// is being downloaded, unused images are removed too. This threshold is high because writing files is faster than
 	// deleting them, so the cleanup needs a head start.
-	levelEarly level = 5.75
+	levelEarlyCleanup level = 5.75
 	// When the free space is below levelLow, unused images are removed. So are the temporary files that are written
 	// while a sandbox is being saved.
 	levelLow level = 2
-	// A disk shortage ends when the free space rises to levelRecovered. The gap between levelShort and levelRecovered
+	// A disk shortage ends when the free space rises to levelRecovered. The gap between levelMinimum and levelRecovered
 	// keeps a node from constantly entering and leaving a shortage.
 	levelRecovered level = 1.5
-	// levelReserve is the free space that image downloads must leave on the disk.
-	levelReserve level = 1.25
-	// A disk shortage begins when the free space falls below levelShort. The node then takes no new tasks. The node
+	// levelDownloads is the free space that image downloads must leave on the disk.
+	levelDownloads level = 1.25
+	// A disk shortage begins when the free space falls below levelMinimum. The node then takes no new tasks. The node
 	// also refuses to store a task's input files if they would bring the free space below this threshold.
-	levelShort level = 1
+	levelMinimum level = 1
 	// When the free space is below levelCritical, a program that writes fast can fill the disk at any moment.
 	levelCritical level = 1.0 / 4
 	// When the free space is below levelFull, writes are assumed to fail.
 	levelFull level = 1.0 / 16
 )
 
-// idleShare is the fraction of the disk that the agent tries to keep free. If less is free, the agent removes images
-// that no task has used for a minute. Without this, cached images alone could trigger the monitoring alert
+// preferredFreeShare is the fraction of the disk that the agent tries to keep free. If less is free, the agent removes
+// images that no task has used for a minute. Without this, cached images alone could trigger the monitoring alert
 // ECSDiskNearlyFull.
-const idleShare = 1.0 / 6
+const preferredFreeShare = 1.0 / 6
 
 // Sample is the state of a file system at one moment.
 type Sample struct {
@@ -157,8 +157,8 @@ func (s Sample) scarcer(lack Amount) Resource {
 	return Bytes
 }
 
-// headroom returns how many bytes can be written before the free space falls to the threshold l. If the inodes are
-// closer to the threshold, it returns their headroom instead, converted by inBytes.
+// headroom returns how many bytes can be written before the free space falls to the threshold l. If the inodes would
+// reach the threshold first, it returns the number of spare inodes, converted to bytes by inBytes.
 func (s Sample) headroom(l level) int64 {
 	above := s.Free.minus(s.at(l))
 	if s.Size.Inodes == 0 {

@@ -14,28 +14,26 @@ type State struct {
 
 	// WasShort is true if the previous sample showed a shortage, that is, less free space than tasks need.
 	WasShort bool
-	// BelowShortAt is when the free space was last below levelShort, the minimum that tasks need. It ignores the
-	// current sample. BelowShortAt is never zero if WasShort is true.
-	BelowShortAt time.Time
-	// WasFull is true if the disk has been so full that writes probably failed, at any time since the current shortage
-	// of space began.
+	// BelowMinimumAt is the time of the last earlier sample whose free space was below levelMinimum. It is always set
+	// if WasShort is true.
+	BelowMinimumAt time.Time
+	// WasFull is true if, during the current shortage, the disk has been so full that writes probably failed.
 	WasFull bool
 
 	Cache        CacheState
-	Reservations []Claim // Reservations lists the requests for space on this disk, oldest first.
+	Reservations []ReservationState // Reservations lists the requests for space on this disk, oldest first.
 
 	// Tasks lists the attempts whose files are on this disk.
 	Tasks []Task
-	// CountingSince is when the agent began to measure the files of all tasks. The measuring goes on for as long as
-	// Decide keeps returning the step CountFiles. CountingSince is zero while the measuring is off.
-	CountingSince time.Time
-	// QueuedOwners lists the owners of queued tasks that could run on this node if it were healthy. A full disk on this
-	// node may be keeping those owners waiting. The list may be incomplete.
+	// ScanningAllSince is when the Manager began to scan the files of all tasks, because Decide returned the step
+	// ScanFiles. It is reset to zero when Decide stops returning that step.
+	ScanningAllSince time.Time
+	// QueuedOwners lists the owners of queued tasks that could run on this node if it were healthy. The list may be
+	// incomplete.
 	QueuedOwners []string
-	// Delays maps each owner to the time for which its sandboxes have recently kept other owners waiting. When the disk
-	// runs short, the Manager may block a sandbox's writes. The node refuses new tasks during that block, so other
-	// owners have to wait.
-	Delays map[string]time.Duration
+	// DelayCaused says, for each owner, how long that owner has recently kept other owners waiting. An owner causes
+	// such a delay during the grace period of an evicted sandbox, because the node takes no new tasks meanwhile.
+	DelayCaused map[string]time.Duration
 }
 
 // CacheState says what the image cache can free. It is zero for a disk that holds no images.
@@ -50,17 +48,17 @@ type CacheState struct {
 	LastProgress time.Time
 }
 
-// Claim is what Decide knows about a Reservation: the request, and the times at which its state changed.
-type Claim struct {
+// ReservationState is what Decide knows about a Reservation: the request, and when it was made, granted and revoked.
+type ReservationState struct {
 	Request
 	WaitingSince time.Time // WaitingSince is when the space was requested. It is zero once the request is answered.
 	GrantedAt    time.Time // GrantedAt is when the reservation was first granted. It is zero before that.
 	RevokedAt    time.Time // RevokedAt is when the reservation was revoked. It is zero before that.
 }
 
-func (c *Claim) waiting() bool { return !c.WaitingSince.IsZero() }
-func (c *Claim) granted() bool { return !c.GrantedAt.IsZero() }
-func (c *Claim) revoked() bool { return !c.RevokedAt.IsZero() }
+func (r *ReservationState) waiting() bool { return !r.WaitingSince.IsZero() }
+func (r *ReservationState) granted() bool { return !r.GrantedAt.IsZero() }
+func (r *ReservationState) revoked() bool { return !r.RevokedAt.IsZero() }
 
 // Task is what Decide knows about one attempt and its disk use.
 type Task struct {
@@ -71,31 +69,29 @@ type Task struct {
 	IsSandbox bool
 	Layers    []Layer // Layers lists the layers of the task's image.
 
-	// Written is the size that the task's own files had when they were last measured.
+	// Written is the size of the task's own files at their last scan.
 	Written Amount
-	// Outdated is true if Written may be too old to rely on. A running task is outdated unless the agent is measuring
-	// the files of all tasks (see State.CountingSince), and has measured this task's files completely since it began to
-	// do so. A task that is not running is never outdated.
-	Outdated bool
-	// Growth is how much the task's files have grown since the agent began to measure the files of all tasks
-	// (State.CountingSince). The baseline is the task's first measurement after that time.
+	// SizeIsStale is true if the task is running, and Written may be too old or too low to rely on. It becomes false
+	// when a scan of the task's files completes after State.ScanningAllSince.
+	SizeIsStale bool
+	// Growth is how much the task's files have grown since their first complete scan after State.ScanningAllSince.
 	Growth Amount
-	// Uncounted is an upper bound for the size of the task's files after its program has exited. The files can then no
-	// longer be measured, but they stay on the disk until the container is removed.
-	Uncounted Amount
+	// MaxUnscanned is an upper bound for the size of the task's files. It is set only after the program has exited,
+	// when the files can no longer be scanned but still occupy the disk.
+	MaxUnscanned Amount
 
-	// AskedAt is when the agent acted against the task because the disk was short of space. The agent either ended the
-	// task or blocked its writes. AskedAt is zero if neither has happened.
-	AskedAt time.Time
-	// Stopping is true if a sandbox's processes have been killed to stop their writes, and the sandbox's files have not
-	// been measured again since then.
-	Stopping bool
+	// EvictionBegan is when the Manager ended the task, or blocked its writes, to free disk space. It is zero if
+	// neither has happened.
+	EvictionBegan time.Time
+	// AwaitsRescan is true if the Manager has killed a sandbox's writing processes, and has not scanned the sandbox's
+	// files since then.
+	AwaitsRescan bool
 	// EndedAt is when the task's program ended or was told to end. It is zero before that.
 	EndedAt time.Time
 }
 
-func (t *Task) ended() bool { return !t.EndedAt.IsZero() }
-func (t *Task) asked() bool { return !t.AskedAt.IsZero() }
+func (t *Task) ended() bool          { return !t.EndedAt.IsZero() }
+func (t *Task) isBeingEvicted() bool { return !t.EvictionBegan.IsZero() }
 
 // Layer is an unpacked layer of an image.
 type Layer struct {
@@ -115,9 +111,8 @@ const (
 	RemoveContainers
 	// DropPartial deletes the layers that failed downloads have left.
 	DropPartial
-	// RevokeCopy makes the agent stop copying a sandbox's files to temporary storage. The agent does such copying while
-	// it saves the sandbox as an image.
-	RevokeCopy
+	// RevokeSaveCopy cancels a save of a sandbox, so that the temporary copy of the sandbox's files is deleted.
+	RevokeSaveCopy
 	// RemoveImage removes one unused image.
 	RemoveImage
 	// RevokeDownload cancels the download of an image.
@@ -126,8 +121,8 @@ const (
 	Answer
 	// StopTakingTasks reports the node as unhealthy for as long as Decide keeps returning this step.
 	StopTakingTasks
-	// CountFiles makes the agent measure the files of all tasks, and repeat the measurements to keep them current.
-	CountFiles
+	// ScanFiles makes the Manager scan the files of all tasks repeatedly, to keep their known sizes current.
+	ScanFiles
 	// BlockSandbox kills the processes that are writing files in a sandbox, and blocks further writes.
 	BlockSandbox
 	// EndTask ends a task or a sandbox to free its disk space.
@@ -138,7 +133,7 @@ const (
 type Action struct {
 	Step Step
 	// Index says what the action applies to. For BlockSandbox and EndTask, it is an index into State.Tasks. For
-	// RevokeCopy, RevokeDownload and Answer, it is an index into State.Reservations.
+	// RevokeSaveCopy, RevokeDownload and Answer, it is an index into State.Reservations.
 	Index int
 	// Err is the error that the requester gets when a reservation is refused or revoked. It is nil for an Answer that
 	// grants the reservation.

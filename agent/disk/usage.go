@@ -2,56 +2,137 @@ package disk
 
 import (
 	"cmp"
-	"context"
-	"sync"
-	"sync/atomic"
-	"time"
-
-	"ecs/agent/runtime"
-	"ecs/internal/task"
-	"ecs/internal/wait"
 )
 
-// reportCountLimit is the time limit for measuring an attempt's files for DiskUse. If the time runs out, the reported
-// size is too low.
-const reportCountLimit = 5 * time.Second
+// An owner is blamed for a shortage only if its tasks have written enough. Evicting the tasks of an owner who has
+// written less would free too little.
+const (
+	// significantWrites is the amount that normally applies. It is 512 MiB on a disk of 20 GiB or more.
+	significantWrites level = 1.0 / 2
+	// noticeableWrites applies to a severe shortage. It is 128 MiB on a disk of 20 GiB or more.
+	noticeableWrites level = 1.0 / 8
+)
 
-// DiskUse returns the last measured size of an attempt's files, and the total bytes that the files may occupy. The
-// total is the attempt's disk limit. Without a limit, it is the used bytes plus the disk's free bytes. Both results are
-// 0 if they are unknown. DiskUse also starts a new measurement in the background.
-func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.Written, total int64) {
-	// The results stay 0 if this call fails.
-	_ = m.do(ctx, func(l *loop) {
-		t := l.find(id)
-		if t == nil || t.Container == nil {
-			return
-		}
-		used = *cmp.Or(t.reported.last.Load(), new(runtime.Written(t.written)))
-		total = cmp.Or(t.Limit, used.Bytes+l.counter.free.Bytes)
-		if t.isRunning() && t.reported.busy.CompareAndSwap(false, true) {
-			container := t.Container
-			l.workers.Go(func() { t.reported.refresh(l.ctx, container, &l.reporting) })
-		}
-	})
-	return used, total
+// blameShare is the fraction of the disk that an owner must use to be blamed for filling it. For an eviction, the
+// owner's files and images both count. For the cause of a failed program, only the files count.
+const blameShare = 1.0 / 10
+
+// usage says how much of a disk each task and each owner occupies. All amounts are in bytes, or all are in inodes,
+// depending on which of the two is scarcer.
+type usage struct {
+	state    *State
+	resource Resource
+	lack     int64
+
+	// byTask holds the size of each task's own files plus its share of its image. It is indexed like State.Tasks.
+	byTask []int64
+	// byOwner holds the total size of the files and images of each owner's running tasks.
+	byOwner map[string]int64
+	// writtenByOwner is like byOwner, but leaves out the images.
+	writtenByOwner map[string]int64
+	// endedByOwner holds the total size of the files and images of each owner's ended tasks, which will soon be
+	// removed.
+	endedByOwner map[string]int64
+
+	// victim is the task that will be evicted if space has to be freed. It is an index into State.Tasks, or -1 if no
+	// running task occupies any space.
+	victim int
 }
 
-// reportedSize holds the size of a task's files that DiskUse reports. The Manager also measures these files to enforce
-// disk limits and to free space (see counter.go). DiskUse takes separate measurements, so that a task's owner can't
-// delay that work by repeatedly asking for metrics.
-type reportedSize struct {
-	last atomic.Pointer[runtime.Written]
-	busy atomic.Bool // busy is true during a measurement and for a pause after it. No new one starts meanwhile.
+// usage adds up the sizes of the tasks' files and images. The parameter lack says how many more bytes and inodes should
+// be free. The result counts only the scarcer of these two resources.
+func (s *State) usage(lack Amount) usage {
+	r := s.scarcer(lack)
+	u := usage{
+		state:          s,
+		resource:       r,
+		lack:           lack.of(r),
+		byTask:         s.sharesOfImages(r),
+		byOwner:        map[string]int64{},
+		writtenByOwner: map[string]int64{},
+		endedByOwner:   map[string]int64{},
+	}
+	for i := range s.Tasks {
+		t := &s.Tasks[i]
+		u.byTask[i] += t.Written.of(r)
+		if !t.ended() {
+			u.byOwner[t.Owner] += u.byTask[i]
+			u.writtenByOwner[t.Owner] += t.Written.of(r)
+		} else if s.isBeingRemoved(t) {
+			u.endedByOwner[t.Owner] += u.byTask[i]
+		}
+	}
+	u.victim = u.chooseVictim()
+	return u
 }
 
-func (s *reportedSize) refresh(ctx context.Context, container runtime.Container, oneAtATime *sync.Mutex) {
-	defer s.busy.Store(false)
-	oneAtATime.Lock()
-	limited, cancel := context.WithTimeout(ctx, reportCountLimit)
-	began := time.Now()
-	written, _ := container.Written(limited) // The error is ignored, because a partial size is better than none.
-	cancel()
-	oneAtATime.Unlock()
-	s.last.Store(&written)
-	_ = wait.Sleep(ctx, pauseFactor*time.Since(began)) // Sleep fails only when the agent stops.
+// sharesOfImages returns how much image space is attributed to each task. The size of each layer is divided among the
+// tasks that use the layer. A layer that several owners use counts for nobody, because no single owner could free it.
+func (s *State) sharesOfImages(r Resource) []int64 {
+	type use struct {
+		tasks  int64
+		owner  string
+		shared bool
+	}
+	uses := map[string]use{}
+	for _, t := range s.Tasks {
+		for _, l := range t.Layers {
+			before := uses[l.Dir]
+			shared := before.shared || before.tasks > 0 && before.owner != t.Owner
+			uses[l.Dir] = use{tasks: before.tasks + 1, owner: t.Owner, shared: shared}
+		}
+	}
+	shares := make([]int64, len(s.Tasks))
+	for i, t := range s.Tasks {
+		for _, l := range t.Layers {
+			if u := uses[l.Dir]; !u.shared {
+				shares[i] += l.Size.of(r) / u.tasks
+			}
+		}
+	}
+	return shares
+}
+
+// chooseVictim returns the index of the task to evict if space has to be freed, or -1 if there is none.
+//
+// The victim belongs to the owner who uses the most space. It is that owner's largest running task without a disk
+// limit. Tasks with a limit are spared, because they use only what they asked for. But if the owner's tasks without a
+// limit are all smaller than noticeableWrites, the victim is simply the owner's largest task.
+func (u usage) chooseVictim() int {
+	s := u.state
+	noticeable := s.at(noticeableWrites).of(u.resource)
+	unlimited := func(i int) int64 {
+		if s.Tasks[i].HasLimit || u.byTask[i] < noticeable {
+			return 0
+		}
+		return u.byTask[i]
+	}
+	compare := func(i, j int) int {
+		a, b := &s.Tasks[i], &s.Tasks[j]
+		return cmp.Or(
+			cmp.Compare(u.byOwner[a.Owner], u.byOwner[b.Owner]),
+			cmp.Compare(unlimited(i), unlimited(j)),
+			cmp.Compare(u.byTask[i], u.byTask[j]),
+			// In a tie, prefer a task whose eviction has already begun.
+			a.EvictionBegan.Compare(b.EvictionBegan),
+		)
+	}
+	victim := -1
+	for i := range s.Tasks {
+		if s.Tasks[i].ended() || u.byTask[i] == 0 {
+			continue
+		}
+		if victim < 0 || compare(i, victim) > 0 {
+			victim = i
+		}
+	}
+	return victim
+}
+
+// mostWritten adds up what each owner's running tasks have written, and returns the largest of these totals.
+func (u usage) mostWritten() (most int64) {
+	for _, written := range u.writtenByOwner {
+		most = max(most, written)
+	}
+	return most
 }

@@ -28,7 +28,7 @@ func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFu
 	if err != nil {
 		return save(ctx, nil)
 	}
-	request := disk.Request{Kind: disk.Copy, Dir: dir, Revoke: func(error) { cancel(errDiskNeeded) }}
+	request := disk.Request{Kind: disk.SaveCopy, Dir: dir, Revoke: func(error) { cancel(errDiskNeeded) }}
 	reservation, err := space.Reserve(ctx, request)
 	if err != nil {
 		discard(file)

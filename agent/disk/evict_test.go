@@ -13,7 +13,7 @@ import (
 func TestTheOwnerWhoHoldsTheMostGivesWay(t *testing.T) {
 	for name, all := range map[string][]*program{
 		"with several small tasks": {{owner: "hog", written: 900}, {owner: "hog", written: 800}, {owner: "ann", written: 1500}},
-		"with a slow count":        {{owner: "hog", written: 9000, countTakes: 3 * time.Second}, {owner: "ann", written: 900}},
+		"with a slow scan":         {{owner: "hog", written: 9000, scanTakes: 3 * time.Second}, {owner: "ann", written: 900}},
 		"with an image":            {{owner: "hog", written: 900, image: "own"}, {owner: "ann", written: 1000}},
 		"without a limit":          {{owner: "hog", written: 900}, {owner: "hog", written: 2000, limit: 3000}},
 		"beside a shared image": {
@@ -45,7 +45,7 @@ func TestThingsGiveWayInTheirOrder(t *testing.T) {
 		revoke := func(what string) func(error) {
 			return func(error) { n.with(func() { n.events = append(n.events, what) }) }
 		}
-		copied := n.mustReserve(Request{Kind: Copy, Revoke: revoke("copy")})
+		copied := n.mustReserve(Request{Kind: SaveCopy, Revoke: revoke("copy")})
 		n.with(func() {
 			n.partial = 10
 			n.images = []int64{10, 10}
@@ -84,11 +84,11 @@ func TestAnEngineThatHangsDoesNotProtectAWriter(t *testing.T) {
 }
 
 func TestNobodyGivesWayForTheFilesOfAProgramThatHasExited(t *testing.T) {
-	for _, countTakes := range []time.Duration{0, 700 * time.Millisecond, 3 * time.Second} {
+	for _, scanTakes := range []time.Duration{0, 700 * time.Millisecond, 3 * time.Second} {
 		for _, exitsAfter := range []time.Duration{0, time.Second, time.Hour} {
 			for _, written := range []int64{200, 900} {
 				onNode(t, 9100+written, func(n *testNode) {
-					ann, hog := &program{owner: "ann", written: written}, &program{owner: "hog", countTakes: countTakes}
+					ann, hog := &program{owner: "ann", written: written}, &program{owner: "hog", scanTakes: scanTakes}
 					n.start(ann, hog)
 					time.Sleep(1500 * time.Millisecond)
 					n.with(func() {
@@ -97,8 +97,8 @@ func TestNobodyGivesWayForTheFilesOfAProgramThatHasExited(t *testing.T) {
 					})
 					time.Sleep(time.Minute)
 					if ann.wasKilled() || !n.isHealthy() {
-						t.Errorf("a count of %s, an exit after %s, and %d MiB of ann: ann was killed: %t, the node is healthy: %t",
-							countTakes, exitsAfter, written, ann.wasKilled(), n.isHealthy())
+						t.Errorf("a scan of %s, an exit after %s, and %d MiB of ann: ann was killed: %t, the node is healthy: %t",
+							scanTakes, exitsAfter, written, ann.wasKilled(), n.isHealthy())
 					}
 				})
 			}
@@ -126,23 +126,23 @@ func TestTheEndedTasksOfAnOwnerGoBeforeItsRunningOnes(t *testing.T) {
 	})
 }
 
-func TestSlowCountsDoNotProtectAProgramThatHasMostOfTheDisk(t *testing.T) {
+func TestSlowScansDoNotProtectAProgramThatHasMostOfTheDisk(t *testing.T) {
 	onNode(t, 60_200, func(n *testNode) {
 		hog := &program{owner: "hog", written: 60_000}
-		n.start(hog, &program{owner: "ann", countTakes: time.Hour})
-		time.Sleep(longestPause + 2*urgentCountTimeout)
+		n.start(hog, &program{owner: "ann", scanTakes: time.Hour})
+		time.Sleep(longestPause + 2*urgentScanTimeout)
 		if !hog.wasKilled() {
 			t.Error("the program was not killed")
 		}
 	})
 }
 
-func TestAFastWriterDoesNotGiveWayBeforeALargerOwnerIsCounted(t *testing.T) {
+func TestAFastWriterDoesNotGiveWayBeforeALargerOwnerIsScanned(t *testing.T) {
 	onNode(t, 42_000, func(n *testNode) {
-		hog := &program{owner: "hog", written: 40_000, countTakes: 3 * time.Second}
+		hog := &program{owner: "hog", written: 40_000, scanTakes: 3 * time.Second}
 		ann := &program{owner: "ann", perSecond: 1000}
 		n.start(hog, ann)
-		time.Sleep(countTimeout)
+		time.Sleep(scanTimeout)
 		if ann.wasKilled() || !hog.wasKilled() {
 			t.Errorf("got the events %q, want only the hog killed", n.events)
 		}
@@ -245,13 +245,13 @@ func TestASandboxThatFillsTheDiskWithImagesGivesWayIfOthersWait(t *testing.T) {
 	})
 }
 
-func TestCountsForAReservationDoNotDecideALaterShortage(t *testing.T) {
+func TestScansForAReservationDoNotDecideALaterShortage(t *testing.T) {
 	onNode(t, 10_000, func(n *testNode) {
-		ann, hog := &program{owner: "ann", written: 2000}, &program{owner: "hog", countTakes: 500 * time.Millisecond}
+		ann, hog := &program{owner: "ann", written: 2000}, &program{owner: "hog", scanTakes: 500 * time.Millisecond}
 		n.start(ann, hog)
 		// synctest.Test, which onNode calls, waits for this goroutine to end.
 		go n.Reserve(n.t.Context(), lastResort(download("cat", 9000)))
-		time.Sleep(2 * countTimeout)
+		time.Sleep(2 * scanTimeout)
 		hog.write(7200)
 		time.Sleep(time.Minute)
 		if ann.wasKilled() || !hog.wasKilled() {
@@ -290,9 +290,9 @@ func TestASandboxIsEndedOnlyAsTheLastResort(t *testing.T) {
 	}
 }
 
-func TestMetricsDoNotDelayTheCountsThatProtectTheDisk(t *testing.T) {
+func TestMetricsDoNotDelayTheScansThatProtectTheDisk(t *testing.T) {
 	onNode(t, 10_000, func(n *testNode) {
-		hog := &program{owner: "hog", written: 7, countTakes: 500 * time.Millisecond}
+		hog := &program{owner: "hog", written: 7, scanTakes: 500 * time.Millisecond}
 		n.start(hog)
 		for _, want := range []int64{0, 7} {
 			if used, _ := n.DiskUse(n.t.Context(), hog.id()); used.Bytes != want*mib {
@@ -308,14 +308,14 @@ func TestMetricsDoNotDelayTheCountsThatProtectTheDisk(t *testing.T) {
 	})
 }
 
-func TestACountThatOutlastsItsProgramDoesNotForgetItsFiles(t *testing.T) {
+func TestAScanThatOutlastsItsProgramDoesNotForgetItsFiles(t *testing.T) {
 	many := Amount{Inodes: 9000}
-	for name, late := range map[string]count{
+	for name, late := range map[string]scanResult{
 		"its end is not known yet":    {of: &tracked{written: many}},
 		"its files are being removed": {of: &tracked{written: many, endedAt: time.Now()}, size: Amount{Inodes: 50}},
 	} {
 		late.of.Attempt = new(Attempt)
-		new(counter).finish(late)
+		new(scanner).finish(late)
 		if late.of.written != many {
 			t.Errorf("%s: the program has %+v, want %+v", name, late.of.written, many)
 		}

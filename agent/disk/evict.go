@@ -1,0 +1,248 @@
+package disk
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// scanTimeout limits how long the Manager waits for fresh scans of all tasks' files. After that time, it chooses
+	// the task to evict from the sizes known so far.
+	scanTimeout = 10 * time.Second
+	// urgentScanTimeout replaces scanTimeout if the disk is about to be full and one owner occupies most of it.
+	urgentScanTimeout = 200 * time.Millisecond
+	// taskEndTimeout is how long a request for disk space waits for running tasks to finish by themselves. After that
+	// time, the Manager may evict a task to free the space. The timeout restarts whenever an image is removed or a
+	// download ends.
+	taskEndTimeout = 2 * time.Minute
+
+	// longGrace is the grace period in which an evicted sandbox may delete files, if no other owner needs the node. The
+	// sandbox is ended if the space is still needed afterwards.
+	longGrace = 5 * time.Minute
+	// criticalGrace replaces longGrace if the disk is about to be full.
+	criticalGrace = 10 * time.Second
+	// maxDelay limits how long the grace periods of one owner's sandboxes may keep other owners waiting. After that,
+	// the owner's sandboxes get no grace period while others need the node. The limit applies to the sum over all
+	// recent shortages, so that an owner can't stall the node by filling the disk again and again.
+	maxDelay = 10 * time.Second
+	// minimumGrace is a short wait that applies even to a sandbox without a grace period. The Manager uses it to kill
+	// the sandbox's writing processes. If they hold deleted files open, that alone may free enough space.
+	minimumGrace = time.Second
+
+	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing.
+	growthTolerance = 1 << 20
+)
+
+// evictIfNeeded returns the actions that evict a task, or nil if no task has to be evicted. An eviction has one of two
+// causes: the disk is too full for new tasks, or it is too full for one of the waiting reservations in unmet.
+func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
+	if s.isShort() {
+		u := s.usage(s.lack(s.neededForTasks()))
+		if u.tasksHaveFilledDisk() {
+			return u.evictVictim()
+		}
+	}
+	for _, r := range unmet {
+		if !s.mayEvictFor(r) {
+			continue
+		}
+		if u := s.usage(s.lack(s.neededFor(r))); u.justifiesEvictionFor(r) {
+			return u.evictVictim()
+		}
+	}
+	return nil
+}
+
+// tasksHaveFilledDisk reports whether some owner's tasks are to blame for the shortage. If something else has filled
+// the disk, such as an operator's files, the result is false and no task is evicted.
+//
+// An owner is to blame if its tasks have written at least significantWrites. Once the free space is below half of the
+// minimum, the smaller amount noticeableWrites is enough.
+func (u usage) tasksHaveFilledDisk() bool {
+	s := u.state
+	if u.victim < 0 {
+		return false
+	}
+	threshold := significantWrites
+	if s.below(levelMinimum / 2) {
+		threshold = noticeableWrites
+	}
+	if u.mostWritten() >= s.at(threshold).of(u.resource) {
+		return true
+	}
+	// An owner whose tasks have written little can still fill a disk with images. Blame such an owner only if other
+	// owners have queued tasks that are waiting for this node.
+	owner := s.Tasks[u.victim].Owner
+	return s.othersWait(owner) && u.byOwner[owner] >= s.Size.times(blameShare).of(u.resource)
+}
+
+// mayEvictFor reports whether running tasks may be evicted to free the space that r requests. That is allowed only if
+// the task that needs the space can't go to another node, and waiting is unlikely to free the space.
+func (s *State) mayEvictFor(r *ReservationState) bool {
+	return r.LastResort && (!s.otherTaskWillEnd(r) || s.timeWithoutProgress(r) > taskEndTimeout)
+}
+
+// justifiesEvictionFor reports whether it is fair to evict the victim so that r gets its space. It is fair only if the
+// victim's owner uses more of the disk than r.Owner would use after getting the space. So a task is never evicted for
+// another task of the same owner.
+func (u usage) justifiesEvictionFor(r *ReservationState) bool {
+	s := u.state
+	if u.victim < 0 {
+		return false
+	}
+	need := r.Need.atLeast(s.at(significantWrites)).of(u.resource)
+	return u.byOwner[s.Tasks[u.victim].Owner] > u.byOwner[r.Owner]+need
+}
+
+// evictVictim returns the actions that evict the chosen task. A sandbox is only blocked from writing until its grace
+// period runs out. Any other task is ended at once.
+//
+// evictVictim returns nil if running scans could change the choice, or if removing the containers of ended tasks will
+// free enough space.
+func (u usage) evictVictim() []Action {
+	s := u.state
+	if u.mustWaitForScans() || u.endedTasksFreeEnough() {
+		return nil
+	}
+	victim := &s.Tasks[u.victim]
+	if victim.IsSandbox && s.hasGrace(victim) {
+		return u.blockSandboxes()
+	}
+	return []Action{{Step: EndTask, Index: u.victim, Reason: u.whyEnded()}}
+}
+
+// mustWaitForScans reports whether unfinished scans of the tasks' files could change which task is evicted. Choosing
+// without them is often wrong, because the task with the most files takes the longest to scan.
+func (u usage) mustWaitForScans() bool {
+	s := u.state
+	timeout := scanTimeout
+	if s.below(levelCritical) && u.victimOwnsMostOfDisk() {
+		timeout = urgentScanTimeout
+	}
+	if !s.ScanningAllSince.IsZero() && s.Now.Sub(s.ScanningAllSince) >= timeout {
+		return false
+	}
+	for i, t := range s.Tasks {
+		if i == u.victim && s.below(levelCritical) {
+			// The disk is about to be full, so don't wait for a fresh scan of the victim. Finding more of its files
+			// would only confirm the choice.
+			continue
+		}
+		if t.SizeIsStale {
+			return true
+		}
+		if u.victim < 0 {
+			continue
+		}
+		// Another owner's task that has just exited may be the one that filled the disk. Its files can no longer be
+		// scanned. If they could be larger than all that the victim's owner uses, wait until they have been removed.
+		if owner := s.Tasks[u.victim].Owner; t.Owner != owner && t.MaxUnscanned.of(u.resource) > u.byOwner[owner] {
+			return true
+		}
+	}
+	return false
+}
+
+// victimOwnsMostOfDisk reports whether the victim's owner occupies more than half of the disk. In that case, no scan
+// can reveal an owner who occupies more.
+func (u usage) victimOwnsMostOfDisk() bool {
+	s := u.state
+	return u.victim >= 0 && u.byOwner[s.Tasks[u.victim].Owner] > s.Size.of(u.resource)/2
+}
+
+// endedTasksFreeEnough reports whether removing the containers of ended tasks is likely to free enough disk space.
+func (u usage) endedTasksFreeEnough() bool {
+	s := u.state
+	victimOwner := s.Tasks[u.victim].Owner
+	// A short task often ends before its files are scanned, so removing its container may free much more space than is
+	// known. If the victim's owner has such a task, assume that the removal frees enough.
+	for _, t := range s.Tasks {
+		if t.Owner == victimOwner && s.isBeingRemoved(&t) && t.MaxUnscanned.of(u.resource) > 0 {
+			return true
+		}
+	}
+	most := u.byOwner[victimOwner]
+	var freed int64
+	for owner, ended := range u.endedByOwner {
+		// The files of ended tasks normally count as freed. They don't count if the disk has been completely full and
+		// they belong to a smaller owner than the victim's. Those tasks have probably failed because of the full disk,
+		// so their retries will need the same space again.
+		if !s.WasFull || ended+u.byOwner[owner] >= most {
+			freed += ended
+		}
+	}
+	return freed >= u.lack
+}
+
+// hasGrace reports whether a sandbox that is being evicted still gets time to delete files before it is ended.
+func (s *State) hasGrace(sandbox *Task) bool {
+	owner := sandbox.Owner
+	critical := s.below(levelCritical)
+
+	grace := longGrace
+	switch {
+	case s.below(levelFull):
+		grace = 0
+	case s.othersHaveTasks(owner) && (critical || s.WasFull):
+		grace = 0
+	case (s.othersHaveTasks(owner) || s.othersWait(owner)) && s.DelayCaused[owner] >= maxDelay:
+		grace = 0
+	case critical:
+		grace = criticalGrace
+	}
+	// Even a sandbox without a grace period is blocked before it is ended. Blocking kills its writing processes, and so
+	// releases any deleted files that they hold open. That may free enough space.
+	if !sandbox.isBeingEvicted() || sandbox.AwaitsRescan {
+		return grace > 0 || s.ScanningAllSince.IsZero() || s.Now.Sub(s.ScanningAllSince) < minimumGrace
+	}
+	return s.Now.Sub(sandbox.EvictionBegan) < grace
+}
+
+// othersHaveTasks reports whether a different owner has a task on the node. Tasks that have not started yet or have
+// just ended count too.
+func (s *State) othersHaveTasks(owner string) bool {
+	return slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.Owner != owner })
+}
+
+// othersWait reports whether a different owner has a queued task that is waiting for this node.
+func (s *State) othersWait(owner string) bool {
+	return slices.ContainsFunc(s.QueuedOwners, func(queued string) bool { return queued != owner })
+}
+
+// blockSandboxes returns the actions that block the victim's writes. They also block the same owner's other sandboxes
+// if their files are growing.
+func (u usage) blockSandboxes() (actions []Action) {
+	s := u.state
+	owner := s.Tasks[u.victim].Owner
+	for i, t := range s.Tasks {
+		if !t.IsSandbox || t.Owner != owner || t.isBeingEvicted() || t.ended() {
+			continue
+		}
+		if i == u.victim || weightedSize(t.Growth) > growthTolerance {
+			actions = append(actions, Action{Step: BlockSandbox, Index: i, Resource: u.resource})
+		}
+	}
+	return actions
+}
+
+// weightedSize combines bytes and inodes into one size in bytes. Each inode adds 1 KiB, so that empty files count too.
+func weightedSize(a Amount) int64 { return a.Bytes + a.Inodes<<10 }
+
+// whyEnded returns the message that tells an owner why their task was ended to free disk space.
+func (u usage) whyEnded() string {
+	s := u.state
+	victim := &s.Tasks[u.victim]
+	written := u.writtenByOwner[victim.Owner]
+	images := u.byOwner[victim.Owner] - written
+	switch {
+	case u.resource == Inodes:
+		return fmt.Sprintf("the disk of its node had nearly no inodes left, and its key or team had the most files: "+
+			"%d, of which this task had %d", u.byOwner[victim.Owner], u.byTask[u.victim])
+	case images > written:
+		return fmt.Sprintf("the disk of its node was nearly full, and its key or team held the most: "+
+			"%s of images, and %s that its tasks had written", rounded(images), rounded(written))
+	}
+	return fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team",
+		rounded(victim.Written.Bytes), rounded(written))
+}

@@ -1,0 +1,57 @@
+package disk
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+// reportScanLimit is the time limit for scanning an attempt's files for DiskUse. If the time runs out, the reported
+// size is too low.
+const reportScanLimit = 5 * time.Second
+
+// DiskUse returns the size of an attempt's files at their last scan, and the total bytes that the files may occupy. The
+// total is the attempt's disk limit. Without a limit, it is the used bytes plus the disk's free bytes. Both results are
+// 0 if they are unknown. DiskUse also starts a new scan in the background.
+func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.Written, total int64) {
+	// The results stay 0 if this call fails.
+	_ = m.do(ctx, func(l *loop) {
+		t := l.find(id)
+		if t == nil || t.Container == nil {
+			return
+		}
+		used = *cmp.Or(t.reported.last.Load(), new(runtime.Written(t.written)))
+		total = cmp.Or(t.Limit, used.Bytes+l.scanner.free.Bytes)
+		if t.isRunning() && t.reported.busy.CompareAndSwap(false, true) {
+			container := t.Container
+			l.workers.Go(func() { t.reported.refresh(l.ctx, container, &l.reporting) })
+		}
+	})
+	return used, total
+}
+
+// reportedSize holds the size of a task's files that DiskUse reports. DiskUse makes its own scans, apart from those
+// that enforce limits and choose tasks to evict. Otherwise a task's owner could delay the enforcement by repeatedly
+// asking for metrics.
+type reportedSize struct {
+	last atomic.Pointer[runtime.Written]
+	busy atomic.Bool // busy is true during a scan and for a pause after it. No new scan starts meanwhile.
+}
+
+func (s *reportedSize) refresh(ctx context.Context, container runtime.Container, oneAtATime *sync.Mutex) {
+	defer s.busy.Store(false)
+	oneAtATime.Lock()
+	limited, cancel := context.WithTimeout(ctx, reportScanLimit)
+	began := time.Now()
+	written, _ := container.Written(limited) // The error is ignored, because a partial size is better than none.
+	cancel()
+	oneAtATime.Unlock()
+	s.last.Store(&written)
+	_ = wait.Sleep(ctx, pauseFactor*time.Since(began)) // Sleep fails only when the agent stops.
+}

@@ -1,0 +1,328 @@
+package disk
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const (
+	// firstScanLimit is the initial time limit for scanning a task's files. The limit doubles after each failed scan,
+	// up to maxScanLimit.
+	firstScanLimit = time.Second
+	maxScanLimit   = time.Minute
+	// pauseFactor limits the load that scans put on the disk. After a task's files have been scanned, the pause until
+	// their next scan is pauseFactor times as long as the scan took.
+	pauseFactor = 20
+	// rescanAfter is how often a task's files are scanned even if the disk's free space has hardly shrunk. A task can
+	// write a lot without shrinking the free space, if other processes delete files at the same time.
+	rescanAfter = 30 * time.Second
+	// parallelScans is the maximum number of tasks whose files are scanned at the same time.
+	parallelScans = 4
+	// keepAfterRemoval is how long an attempt stays tracked after its container was removed. A file system may take a
+	// moment to report the freed space. If the attempt were forgotten at once, Decide would not know that space is
+	// about to be freed, and could evict another task needlessly.
+	keepAfterRemoval = 2 * time.Second
+)
+
+// Attempt describes an attempt whose container has not been removed yet.
+type Attempt struct {
+	Owner string
+	// Container is nil until the attempt's program runs.
+	Container runtime.Container
+	// Sandbox is nil unless the task is a running sandbox.
+	Sandbox Sandbox
+	// Limit is the task's disk limit in bytes, or 0 if the task has no limit.
+	Limit int64
+	// HasImage is true once the attempt no longer waits for its image.
+	HasImage bool
+	// Layers lists the layers of the attempt's image with their sizes on disk. It is empty unless this agent has
+	// downloaded the image and has added up the sizes of its files.
+	Layers []Layer
+	Ended  bool
+	// Kill ends the attempt because it takes too much disk space.
+	Kill func(reason string)
+	Log  *slog.Logger
+}
+
+// scanner tracks the size of each attempt's files. A scan is expensive, because it reads every directory that the task
+// has changed. So only tasks with a disk limit are scanned, unless Decide asks for the sizes of all tasks.
+type scanner struct {
+	attempts map[task.AttemptID]*tracked
+	results  chan scanResult
+	slots    chan struct{} // slots limits the parallel scans. It holds one entry for each running scan.
+	workers  *sync.WaitGroup
+
+	free  Amount // free is the disk's free space at the last sample.
+	short bool   // short is true while the disk has too little free space for the node to accept tasks.
+	// diskWrites estimates how much has been written to the whole disk so far. It adds up every decrease in free space
+	// between two samples, and never shrinks. No single task can have written more in a period than diskWrites has
+	// grown, unless files were deleted at the same time.
+	diskWrites Amount
+	// previousDiskWrites is the value that diskWrites had one sample earlier.
+	previousDiskWrites Amount
+
+	// allSince is when the scanner began to scan all tasks, which Decide requests when the disk is low on space. It is
+	// zero while only the tasks with a disk limit are scanned.
+	allSince time.Time
+	// lastRemoval is when the scanner last noticed that a container had been removed. The container's image may now be
+	// unused, so a change of this time triggers a new search for unused images.
+	//
+	// A busy node removes containers all the time. To avoid constant searches, a removal is recorded only during a
+	// shortage, or if the attempt was ended for its disk use.
+	lastRemoval time.Time
+}
+
+// tracked is an attempt together with the results of scanning its files.
+type tracked struct {
+	*Attempt
+	id      task.AttemptID
+	written Amount // written is the size of the attempt's files at their last scan.
+	// growth is how much the files have grown since their first complete scan after scanner.allSince.
+	growth Amount
+
+	scanning  bool
+	scannedAt time.Time     // scannedAt is when the files were last scanned, or zero if they never were.
+	nextScan  time.Time     // nextScan is the earliest time at which the files are scanned again.
+	scanLimit time.Duration // scanLimit is the time limit for the next scan.
+	timedOut  bool          // timedOut is true if the last scan ran out of time.
+	// foundNothing is true if the last scan found no files, as happens after the program has exited.
+	foundNothing bool
+
+	// diskWritesAtStart is the estimate of all writes to the disk, scanner.diskWrites, from just before the attempt
+	// appeared. The attempt can have written at most the difference to the current estimate.
+	diskWritesAtStart Amount
+	// diskWritesAtScan is the same estimate from when the last scan of the attempt's files began.
+	diskWritesAtScan Amount
+
+	// evictionBegan is when the attempt was ended, or blocked from writing, to free disk space. It is zero if neither
+	// has happened.
+	evictionBegan time.Time
+	// evictedFor says whether the disk lacked bytes or inodes when this sandbox was blocked from writing.
+	evictedFor Resource
+	// endedAt is when the attempt's program ended or was told to end. It is zero before that.
+	endedAt time.Time
+	// removedAt is when the scanner noticed that the attempt's container had been removed. It is zero before that.
+	removedAt time.Time
+	// killed is true if this package has ended the attempt for its disk use.
+	killed      bool
+	restriction restriction
+	reported    reportedSize
+}
+
+func (t *tracked) isRunning() bool { return t.Container != nil && t.endedAt.IsZero() }
+
+// scanResult is the result of scanning the files of an attempt. The size may be too low if err is not nil.
+type scanResult struct {
+	of   *tracked
+	size Amount
+	took time.Duration
+	err  error
+}
+
+// observe records the free space of the disk that holds the containers.
+func (sc *scanner) observe(s Sample) {
+	sc.previousDiskWrites = sc.diskWrites
+	sc.diskWrites = sc.diskWrites.plus(sc.free.minus(s.Free))
+	sc.free = s.Free
+}
+
+// update replaces the list of tracked attempts. Attempts that were already on the list keep their measured sizes.
+func (sc *scanner) update(attempts map[task.AttemptID]*Attempt) {
+	for id, t := range sc.attempts {
+		if attempts[id] != nil {
+			continue
+		}
+		if t.removedAt.IsZero() {
+			sc.recordRemoval(t)
+		}
+		if t.written.isZero() || time.Since(t.removedAt) > keepAfterRemoval {
+			delete(sc.attempts, id)
+		}
+	}
+	for id, a := range attempts {
+		t := sc.attempts[id]
+		if t == nil {
+			t = &tracked{id: id, scanLimit: firstScanLimit}
+			t.diskWritesAtStart = sc.previousDiskWrites
+			t.diskWritesAtScan = sc.diskWrites
+			sc.attempts[id] = t
+		}
+		t.Attempt = a
+		if a.Ended && t.endedAt.IsZero() {
+			t.endedAt = time.Now()
+		}
+	}
+}
+
+func (sc *scanner) recordRemoval(t *tracked) {
+	t.removedAt = time.Now()
+	if t.endedAt.IsZero() {
+		t.endedAt = t.removedAt
+	}
+	if sc.short || t.killed {
+		sc.lastRemoval = t.removedAt
+	}
+}
+
+// setShort records whether the disk has too little free space for the node to accept tasks.
+//
+// When a shortage begins, setShort marks all known sizes as stale. The task that caused the shortage has written more
+// since its last scan, so an eviction must wait for new scans.
+func (sc *scanner) setShort(short bool) {
+	if short && !sc.short {
+		sc.setScanAll(false)
+	}
+	sc.short = short
+}
+
+// setScanAll turns the repeated scanning of all tasks' files on or off.
+func (sc *scanner) setScanAll(on bool) {
+	if on == !sc.allSince.IsZero() {
+		return
+	}
+	sc.allSince = time.Time{}
+	if on {
+		sc.allSince = time.Now()
+	}
+	for _, t := range sc.attempts {
+		t.growth = Amount{}
+	}
+}
+
+// sizeIsStale reports whether the known size of a running attempt's files is unreliable. A size is reliable only while
+// all tasks are being scanned, and only if a scan has completed since that began.
+func (sc *scanner) sizeIsStale(t *tracked) bool {
+	return t.isRunning() && (sc.allSince.IsZero() || t.scannedAt.Before(sc.allSince) || t.timedOut)
+}
+
+// isBusy reports whether the tasks' files are still being scanned to find out who has filled the disk. It returns false
+// once the scanning has gone on for scanTimeout.
+func (sc *scanner) isBusy() bool {
+	if sc.allSince.IsZero() || time.Since(sc.allSince) >= scanTimeout {
+		return false
+	}
+	for _, t := range sc.attempts {
+		if sc.sizeIsStale(t) || t.isRunning() && t.restriction.awaitsRescan {
+			return true
+		}
+	}
+	return false
+}
+
+// describe converts a tracked attempt to the Task that Decide takes as input.
+func (sc *scanner) describe(t *tracked) Task {
+	described := Task{
+		ID:            t.id,
+		Owner:         t.Owner,
+		HasLimit:      t.Limit > 0,
+		HasImage:      t.HasImage,
+		IsSandbox:     t.Sandbox != nil,
+		Layers:        t.Layers,
+		Written:       t.written,
+		SizeIsStale:   sc.sizeIsStale(t),
+		Growth:        t.growth,
+		EvictionBegan: t.evictionBegan,
+		AwaitsRescan:  t.restriction.awaitsRescan,
+		EndedAt:       t.endedAt,
+	}
+	exited := t.Container != nil && (!t.endedAt.IsZero() || t.foundNothing)
+	fullyScanned := t.killed && !t.timedOut
+	if exited && !fullyScanned && t.removedAt.IsZero() {
+		described.MaxUnscanned = sc.diskWrites.minus(t.diskWritesAtStart)
+	}
+	return described
+}
+
+// startDueScans starts a scan for each running attempt whose files are due for one.
+func (sc *scanner) startDueScans(ctx context.Context) {
+	for _, t := range sc.attempts {
+		if t.isRunning() && !t.scanning && sc.isDue(t) {
+			sc.start(ctx, t, func() {})
+		}
+	}
+}
+
+func (sc *scanner) isDue(t *tracked) bool {
+	all := !sc.allSince.IsZero()
+	if all && sc.sizeIsStale(t) && time.Since(sc.allSince) < scanTimeout {
+		// Scan at once, without the usual pause. The disk is low on space, and a stale size could get the wrong task
+		// evicted.
+		return true
+	}
+	diskWrites := sc.diskWrites.minus(t.diskWritesAtScan)
+	switch {
+	case time.Now().Before(t.nextScan), t.Limit == 0 && !all:
+		return false
+	case all && !diskWrites.isZero():
+		return true
+	case t.restriction.kills > 0:
+		// Processes of this sandbox were killed for writing too much. Scan often, so that the sandbox may write again
+		// soon after it has deleted files.
+		return diskWrites.Bytes > growthTolerance || time.Since(t.scannedAt) > time.Second
+	case t.Limit > 0 && diskWrites.Bytes > (t.Limit-t.written.Bytes)/2:
+		return true
+	}
+	return time.Since(t.nextScan) > rescanAfter
+}
+
+// start calls prepare and then scans the files of an attempt, both in the background. The caller must receive the
+// result from sc.results and pass it to finish.
+func (sc *scanner) start(ctx context.Context, t *tracked, prepare func()) {
+	t.scanning = true
+	t.diskWritesAtScan = sc.diskWrites
+	container, limit := t.Container, t.scanLimit
+	sc.workers.Go(func() {
+		prepare()
+		if wait.Send(ctx, sc.slots, struct{}{}) != nil {
+			return
+		}
+		defer func() { <-sc.slots }()
+		limited, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		began := time.Now()
+		written, err := container.Written(limited)
+		result := scanResult{of: t, size: Amount(written), took: time.Since(began), err: err}
+		_ = wait.Send(ctx, sc.results, result) // Send fails only when the agent stops.
+	})
+}
+
+// finish records the result of a scan. It reports whether the new size may change what has to be done about the disk or
+// about this attempt.
+func (sc *scanner) finish(result scanResult) (matters bool) {
+	t, size := result.of, result.size
+	t.scanning = false
+	if !t.endedAt.IsZero() {
+		// Discard the result. A scan reaches the files through the container's processes. The program has ended
+		// meanwhile, so the scan may have missed files that are still on disk.
+		return false
+	}
+	// In two cases, the new size must not replace a larger previous one:
+	//   - The scan found no files, because the program has just exited. The files are still on the disk.
+	//   - The scan of a sandbox that has written too much is incomplete. A size that is too low could allow the sandbox
+	//     to write again.
+	t.foundNothing = size.isZero()
+	if t.foundNothing && t.written.Inodes > 0 || result.err != nil && t.restriction.kills > 0 {
+		size = size.atLeast(t.written)
+	}
+	if !sc.sizeIsStale(t) {
+		t.growth = t.growth.plus(size).minus(t.written)
+	}
+	matters = size != t.written || t.restriction.kills > 0 || !sc.allSince.IsZero()
+
+	t.written = size
+	t.restriction.recordScan(weightedSize(size))
+	t.scannedAt = time.Now()
+	t.nextScan = t.scannedAt.Add(pauseFactor * result.took)
+	t.timedOut = result.err != nil && result.took >= t.scanLimit/2
+	if result.err != nil {
+		t.scanLimit = min(2*t.scanLimit, maxScanLimit)
+		t.Log.Warn("could not count all that a program has written", "bytes", size.Bytes, "err", result.err)
+	}
+	return matters
+}
