@@ -22,12 +22,11 @@ import (
 )
 
 const (
-	// validFor is how long a host's certificate is valid after its creation. The certificate is also valid for the same
-	// time before its creation, so a program whose clock is behind still accepts it. A certificate is replaced once it
-	// is older than validFor/2.
+	// A host's certificate is valid from validFor before its creation until validFor after it. The early start lets a
+	// program whose clock is behind accept the certificate. A certificate is replaced once it is older than validFor/2.
 	validFor = 7 * 24 * time.Hour
-	// keptHosts is how many host certificates are cached for one task.
-	keptHosts = 128
+	// maxCachedCerts is how many host certificates are cached for one task.
+	maxCachedCerts = 128
 )
 
 // Authority is the certificate authority of one task. It is safe for concurrent use.
@@ -45,7 +44,7 @@ func New(secret []byte) (a *Authority, err error) {
 	// Clearing the top bit keeps the number below the order of the P-256 curve, as a private key must be.
 	scalar[0] &= 0x7f
 	a = &Authority{}
-	a.issued, _ = lru.New[string, *tls.Certificate](keptHosts) // lru.New fails only for a size of 0.
+	a.issued, _ = lru.New[string, *tls.Certificate](maxCachedCerts) // lru.New fails only for a size of 0.
 	a.key, err = ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar[:])
 	if err != nil {
 		return nil, fmt.Errorf("derive the key of the task's authority: %w", err)

@@ -26,9 +26,9 @@ type Roots struct {
 	Pool func() *x509.CertPool
 }
 
-// LoadRoots returns the root certificates of this machine, plus the PEM certificates in the argument more. It returns
-// nil if there are no certificates at all.
-func LoadRoots(more []byte) *Roots {
+// LoadRoots returns the root certificates of this machine, plus the certificates in extraPEM. It returns nil if there
+// are no certificates at all.
+func LoadRoots(extraPEM []byte) *Roots {
 	var all []byte
 	for _, path := range slices.Concat([]string{os.Getenv("SSL_CERT_FILE")}, systemFiles) {
 		text, _ := os.ReadFile(path) // An error is normal, because a machine has only some of these files.
@@ -37,7 +37,7 @@ func LoadRoots(more []byte) *Roots {
 			break
 		}
 	}
-	all = append(all, Certificates(more)...)
+	all = append(all, Certificates(extraPEM)...)
 	if len(all) == 0 {
 		return nil
 	}
