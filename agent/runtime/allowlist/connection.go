@@ -24,11 +24,11 @@ type connection struct {
 	connections *share
 	// headers holds the secret HTTP headers that the proxy adds to the task's requests. It is nil if the task does not
 	// use this feature.
-	headers *headerTable
-	inner   *side
-	spend   spender
-	to      netip.AddrPort // to is the destination address that the program dialed.
-	host    *upstream      // host is the agent's connection to the remote host, or nil while there is none.
+	headers     *headerTable
+	programConn *side
+	throttle    throttleFunc
+	to          netip.AddrPort // to is the destination address that the program dialed.
+	upstream    *upstream      // upstream is the agent's connection to the host, or nil while there is none.
 }
 
 // send connects to the remote host and forwards the program's data to it. It returns when the program has stopped
@@ -40,7 +40,7 @@ func (c *connection) send(ctx context.Context) error {
 	case c.to.Port() == hostlist.PortHTTPS && c.headers != nil:
 		// The host name is read from the TLS handshake even if the allowlist permits the IP address. The proxy needs
 		// the name to decide whether to add the task's secret headers to the requests.
-		defer c.headers.forget(c.inner)
+		defer c.headers.forget(c.programConn)
 		return c.sendTLS(ctx)
 	case c.policy.current().AllowsAddress(c.to):
 		return c.sendAll(ctx, "", nil)
@@ -49,35 +49,35 @@ func (c *connection) send(ctx context.Context) error {
 	case c.to.Port() == hostlist.PortHTTP:
 		return c.sendHTTP(ctx)
 	}
-	if c.names.nameOf(c.to) == "" {
-		c.names.relearn(ctx)
+	if c.dnsCache.nameOf(c.to) == "" {
+		c.dnsCache.refill(ctx)
 	}
-	return c.sendAll(ctx, c.names.nameOf(c.to), nil)
+	return c.sendAll(ctx, c.dnsCache.nameOf(c.to), nil)
 }
 
-// sendAll connects to the host, and copies the program's data without inspecting it. The parameter first holds any
-// bytes that were already read from the program. They are sent before the rest.
-func (c *connection) sendAll(ctx context.Context, name string, first []byte) (err error) {
-	c.host, err = c.connect(ctx, c.inner, target{name, c.to})
+// sendAll connects to the host, and copies the program's data without inspecting it. It first sends alreadyRead, the
+// bytes that the caller has read from the program.
+func (c *connection) sendAll(ctx context.Context, name string, alreadyRead []byte) (err error) {
+	c.upstream, err = c.connect(ctx, c.programConn, target{name, c.to})
 	if err != nil {
 		return err
 	}
-	c.host.startReceiving()
-	if len(first) > 0 {
-		_, err = c.host.outer.Write(first)
+	c.upstream.startReceiving()
+	if len(alreadyRead) > 0 {
+		_, err = c.upstream.hostConn.Write(alreadyRead)
 	}
 	if err == nil {
-		_, err = c.inner.WriteTo(c.host.outer.TCPConn)
+		_, err = c.programConn.WriteTo(c.upstream.hostConn.TCPConn)
 	}
 	return err
 }
 
 func (c *connection) sendTLS(ctx context.Context) (err error) {
-	c.limitReads(nameTimeout)
-	name, hello := readHello(c.inner, c.spend)
-	c.limitReads(0)
+	c.setReadTimeout(nameTimeout)
+	name, hello := readHello(c.programConn, c.throttle)
+	c.setReadTimeout(0)
 	switch {
-	case name != "" && c.headers != nil && c.headers.shouldIntercept(ctx, name, c.inner):
+	case name != "" && c.headers != nil && c.headers.shouldIntercept(ctx, name, c.programConn):
 		err = c.intercept(ctx, name, hello)
 	case c.headers != nil && c.policy.current().AllowsAddress(c.to):
 		err = c.sendAll(ctx, "", hello)
@@ -92,12 +92,14 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseUnnamed refuses a connection on which the program has sent no host name, and records the refusal. The parameter
-// unused is true if the program has sent no request at all. If such an unused connection goes to the address of an
-// allowed host, it is closed but not recorded as refused, because browsers open connections in advance.
-func (c *connection) refuseUnnamed(unused bool) error {
+// refuseUnnamed refuses a connection on which the program has sent no host name, and adds the address to the task's
+// refused hosts. noRequest is true if the program has sent no ClientHello or no complete HTTP header.
+//
+// Browsers open connections in advance and may never use them. So if noRequest is true and the address belongs to an
+// allowed host, refuseUnnamed only returns io.EOF.
+func (c *connection) refuseUnnamed(noRequest bool) error {
 	switch {
-	case unused && c.names.nameOf(c.to) != "":
+	case noRequest && c.dnsCache.nameOf(c.to) != "":
 		return io.EOF
 	case !c.service.cfg.Permits(c.to.Addr()):
 		return c.policy.refuse(c.to.String(), task.HostDenied)
@@ -108,26 +110,27 @@ func (c *connection) refuseUnnamed(unused bool) error {
 // sendHTTP forwards plain HTTP requests. It checks the host of every request against the allowlist, because one address
 // often serves many sites.
 func (c *connection) sendHTTP(ctx context.Context) error {
-	c.limitReads(nameTimeout)
-	from := newLineReader(c.inner, c.spend)
+	c.setReadTimeout(nameTimeout)
+	from := newLineReader(c.programConn, c.throttle)
 	for {
 		req, err := readRequest(from)
-		c.limitReads(0)
+		c.setReadTimeout(0)
 		switch {
 		case err == nil:
 			err = c.sendRequest(ctx, req, from)
 			if errors.Is(err, errAmbiguous) {
-				// The host has got a part of the request and may be responding, so the program gets only a reset.
+				// The request's body is malformed. The host may already be responding to the headers, so the program
+				// gets a reset instead of an error response.
 				_ = c.policy.refuse(req.name, task.HostBadRequest)
 			}
 		case errors.Is(err, errAmbiguous):
 			err = fmt.Errorf("%w, and %w", err, c.refuseUnnamed(false))
-		case c.host == nil:
+		case c.upstream == nil:
 			return c.refuseUnnamed(true)
 		case err == io.EOF:
 			return nil
 		}
-		if errors.As(err, new(refusedError)) && c.leaveHost() == nil {
+		if errors.As(err, new(refusedError)) && c.closeUpstream() == nil {
 			c.sendRefusal(lastRefusal("403 Forbidden", err.Error()))
 		}
 		if err != nil {
@@ -139,24 +142,24 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 // sendRequest forwards one HTTP request to its host. A request for a WebSocket always gets a new connection to the
 // host, so that the response cannot be confused with the response to an earlier request.
 func (c *connection) sendRequest(ctx context.Context, req *request, from *lineReader) (err error) {
-	if c.host != nil && c.host.target.name == req.name && !req.websocket {
-		c.host.pipeline.expect(req)
-		return req.forward(c.host.outer, from)
+	if c.upstream != nil && c.upstream.target.name == req.name && !req.websocket {
+		c.upstream.pipeline.expect(req)
+		return req.forward(c.upstream.hostConn, from)
 	}
-	if err := c.leaveHost(); err != nil {
+	if err := c.closeUpstream(); err != nil {
 		return err
 	}
-	c.host, err = c.connect(ctx, c.inner, target{req.name, c.to})
+	c.upstream, err = c.connect(ctx, c.programConn, target{req.name, c.to})
 	if err != nil {
 		return err
 	}
-	c.host.pipeline = newPipeline()
-	c.host.pipeline.expect(req)
+	c.upstream.pipeline = newPipeline()
+	c.upstream.pipeline.expect(req)
 	if req.websocket {
 		return c.sendWebSocket(req, from)
 	}
-	c.host.startResponses(nil)
-	return req.forward(c.host.outer, from)
+	c.upstream.startResponses(nil)
+	return req.forward(c.upstream.hostConn, from)
 }
 
 // sendWebSocket forwards a request to upgrade the connection to WebSocket. If the server agrees, everything that the
@@ -164,30 +167,30 @@ func (c *connection) sendRequest(ctx context.Context, req *request, from *lineRe
 // are checked against the allowlist as usual.
 func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	const agreed = "HTTP/1.1 101"
-	outer := c.host.outer
+	hostConn := c.upstream.hostConn
 	status := make([]byte, len(agreed))
-	err := errors.Join(req.forward(outer, from), outer.SetReadDeadline(time.Now().Add(nameTimeout)))
+	err := errors.Join(req.forward(hostConn, from), hostConn.SetReadDeadline(time.Now().Add(nameTimeout)))
 	if err == nil {
-		_, err = io.ReadFull(outer, status)
+		_, err = io.ReadFull(hostConn, status)
 	}
-	err = errors.Join(err, outer.SetReadDeadline(time.Time{}))
+	err = errors.Join(err, hostConn.SetReadDeadline(time.Time{}))
 	if err != nil {
 		return err
 	}
-	c.host.startResponses(status)
+	c.upstream.startResponses(status)
 	if string(status) == agreed {
-		_, err = from.r.WriteTo(outer.TCPConn)
+		_, err = from.r.WriteTo(hostConn.TCPConn)
 	}
 	return err
 }
 
-// leaveHost closes the agent's connection to the current remote host, if there is one. This counts against the task's
-// rate limit like opening a new connection. Otherwise a program could bypass the limit by sending requests for many
-// different hosts over one connection.
-func (c *connection) leaveHost() (err error) {
-	if c.host != nil {
-		err = errors.Join(c.host.retire(), c.spend(stepRate/connectionRate))
-		c.host = nil
+// closeUpstream closes the agent's connection to the current host, if there is one. It throttles the task as much as a
+// new connection would. Otherwise a program could bypass connectionRate by sending requests for many different hosts
+// over one connection.
+func (c *connection) closeUpstream() (err error) {
+	if c.upstream != nil {
+		err = errors.Join(c.upstream.closeForSwitch(), c.throttle(parseStepRate/connectionRate))
+		c.upstream = nil
 	}
 	return err
 }
@@ -195,17 +198,17 @@ func (c *connection) leaveHost() (err error) {
 // sendRefusal writes the given refusal message to the program. It then gives the program up to a second to read the
 // message before the connection is reset.
 func (c *connection) sendRefusal(refusal []byte) {
-	_ = c.inner.SetDeadline(time.Now().Add(time.Second))
-	if _, err := c.inner.Write(refusal); err == nil && c.inner.CloseWrite() == nil {
-		_, _ = io.CopyN(io.Discard, c.inner, maxDiscarded)
+	_ = c.programConn.SetDeadline(time.Now().Add(time.Second))
+	if _, err := c.programConn.Write(refusal); err == nil && c.programConn.CloseWrite() == nil {
+		_, _ = io.CopyN(io.Discard, c.programConn, maxDiscarded)
 	}
 }
 
-// limitReads sets a time limit for reading from the program. A limit of 0 removes the time limit.
-func (c *connection) limitReads(limit time.Duration) {
+// setReadTimeout sets a time limit for reading from the program. A limit of 0 removes the time limit.
+func (c *connection) setReadTimeout(limit time.Duration) {
 	var end time.Time
 	if limit > 0 {
 		end = time.Now().Add(limit)
 	}
-	_ = c.inner.SetReadDeadline(end) // If this call fails, the next read fails too.
+	_ = c.programConn.SetReadDeadline(end) // If this call fails, the next read fails too.
 }

@@ -17,44 +17,42 @@ import (
 )
 
 const (
-	// dialTimeout is how long the agent waits for a host to accept a connection if the host has no further address to
-	// try.
+	// dialTimeout is how long the agent waits for a connection to a host's last address.
 	dialTimeout = 30 * time.Second
-	// nextAddressAfter is how long the agent waits for a host to accept a connection before it tries the host's next
-	// address.
+	// nextAddressAfter is how long the agent waits for a connection to one address of a host before it tries the next.
 	nextAddressAfter = 2 * time.Second
 )
 
-// dialCheck is how often the agent, while it connects to a host, checks whether the task's program has given up.
-const dialCheck = 1500 * time.Millisecond
+// dialCheckInterval is how often the agent checks, during a dial, whether the task's program has given up.
+const dialCheckInterval = 1500 * time.Millisecond
 
 // dialer makes the outgoing connections of one task.
 type dialer struct {
 	service       *Service
 	owner         string
 	policy        *policy
-	names         *names
+	dnsCache      *dnsCache
 	largeBuffers  share
 	steps         *rate.Limiter
 	responseSteps *rate.Limiter
 	handshakes    *rate.Limiter
 }
 
-// spend waits until the rate limits of the task and of its owner both allow the given number of steps. A step is a unit
-// of parsing work, such as reading one line of HTTP or one TLS record.
-func (d *dialer) spend(ctx context.Context, steps int) error {
+// throttle waits until the rate limits of the task and of its owner both allow the given number of parsing steps (see
+// parseStepRate).
+func (d *dialer) throttle(ctx context.Context, steps int) error {
 	if err := d.steps.WaitN(ctx, steps); err != nil {
 		return err
 	}
 	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// spendOnResponse counts the work of parsing a host's response against the task's rate limit. One step is a unit of
-// that work, such as reading one line of HTTP. If the limit is reached, spendOnResponse returns an error instead of
-// waiting, so that it never slows a download. The proxy then forwards the rest of the host's data without parsing it.
-func (d *dialer) spendOnResponse(steps int) error {
+// chargeResponseSteps counts steps of parsing a host's response against the task's rate limit for responses. If the
+// limit is reached, it returns an error instead of waiting, so that it never slows a download. The proxy then forwards
+// the rest of the host's data without parsing it.
+func (d *dialer) chargeResponseSteps(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
-		return errLastResponse
+		return errCannotSwitchHost
 	}
 	return nil
 }
@@ -63,45 +61,43 @@ func (d *dialer) spendOnResponse(steps int) error {
 // come only from the agent's own DNS lookups. The destination IP that the program has chosen is not trusted, because a
 // program could connect to any IP and claim an allowed host name there.
 func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, err error) {
-	asked := t.at.Addr()
+	dialedIP := t.at.Addr()
 	switch {
 	case t.name == "":
-		return []netip.Addr{asked}, nil
+		return []netip.Addr{dialedIP}, nil
 	case !d.policy.current().AllowsName(t.name, t.at.Port()):
 		return nil, d.policy.refuse(t.String(), task.HostNotListed)
 	case hostlist.IsWebPort(t.at.Port()):
-		all, err = d.names.resolve(ctx, t.name)
+		all, err = d.dnsCache.resolve(ctx, t.name)
 	default:
-		// On ports other than 80 and 443, the connection itself carries no host name. t.name is set because the agent
-		// has earlier resolved that name to the destination IP (asked), so this IP can be trusted. It is used even if
-		// the name no longer resolves to it, because it is the server that the program wants.
-		all = d.names.last(t.name).addresses
-		if !slices.Contains(all, asked) {
-			return []netip.Addr{asked}, nil
+		// dialedIP can be trusted here. On ports other than 80 and 443, t.name does not come from the program, but from
+		// an earlier lookup by the agent that returned dialedIP. The agent uses dialedIP even if the name no longer
+		// resolves to it, because that is the server that the program wants.
+		all = d.dnsCache.cached(t.name).addresses
+		if !slices.Contains(all, dialedIP) {
+			return []netip.Addr{dialedIP}, nil
 		}
 	}
-	first := max(0, slices.Index(all, asked))
+	first := max(0, slices.Index(all, dialedIP))
 	return slices.Concat(all[first:], all[:first]), err
 }
 
-// connect opens a connection to the target, if the allowlist allows it. The argument inner is the connection that the
-// task's program has made to the proxy in order to reach that target.
-func (d *dialer) connect(ctx context.Context, inner *side, t target) (*upstream, error) {
+// connect opens a connection to the target on behalf of programConn, if the allowlist allows it.
+func (d *dialer) connect(ctx context.Context, programConn *side, t target) (*upstream, error) {
 	addresses, err := d.addressesOf(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	return d.dialFirst(ctx, inner, t, addresses)
+	return d.dialFirst(ctx, programConn, t, addresses)
 }
 
-// connectByName connects to a host for which the agent decrypts the program's TLS traffic in order to add secret
-// headers. It first waits until the rate limits allow another TLS handshake.
-//
-// Unlike connect, it always looks up the host name and ignores the destination IP that the program has chosen. It also
-// accepts a host name that is not on the allowlist, if the list allows the host's IP address, for example with the
-// wildcard "*". The method dial checks each address against the list.
-func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*upstream, error) {
-	addresses, err := d.names.resolve(ctx, t.name)
+// connectByName connects to the host of an intercepted TLS connection, once the rate limits allow another handshake. It
+// differs from connect in two ways:
+//   - It always looks up the host name, and ignores the IP address that the program has dialed.
+//   - The allowlist may allow the host by IP address instead of by name, as the entry "*" does. The method dial checks
+//     each address against the allowlist.
+func (d *dialer) connectByName(ctx context.Context, programConn *side, t target) (*upstream, error) {
+	addresses, err := d.dnsCache.resolve(ctx, t.name)
 	if err == nil {
 		err = d.handshakes.Wait(ctx)
 	}
@@ -111,21 +107,21 @@ func (d *dialer) connectByName(ctx context.Context, inner *side, t target) (*ups
 	if err != nil {
 		return nil, err
 	}
-	return d.dialFirst(ctx, inner, t, addresses)
+	return d.dialFirst(ctx, programConn, t, addresses)
 }
 
 // dialFirst tries the addresses in order, and returns the first connection that succeeds. addresses must not be empty.
 func (d *dialer) dialFirst(
-	ctx context.Context, inner *side, t target, addresses []netip.Addr,
+	ctx context.Context, programConn *side, t target, addresses []netip.Addr,
 ) (u *upstream, err error) {
-	host := cmp.Or(t.name, d.names.nameOf(t.at), t.at.Addr().String())
-	end := d.policy.beginTry(fmt.Sprintf("%s:%d", host, t.at.Port()), task.HostTimedOut)
+	host := cmp.Or(t.name, d.dnsCache.nameOf(t.at), t.at.Addr().String())
+	end := d.policy.trackPending(fmt.Sprintf("%s:%d", host, t.at.Port()), task.HostTimedOut)
 	for i, addr := range addresses {
 		timeout := nextAddressAfter
 		if i == len(addresses)-1 {
 			timeout = dialTimeout
 		}
-		u, err = d.dial(ctx, inner, target{t.name, netip.AddrPortFrom(addr, t.at.Port())}, timeout)
+		u, err = d.dial(ctx, programConn, target{t.name, netip.AddrPortFrom(addr, t.at.Port())}, timeout)
 		if err == nil {
 			break
 		}
@@ -136,7 +132,7 @@ func (d *dialer) dialFirst(
 
 // dial connects to one address, if the node's rules and the task's allowlist both allow it. Every outgoing connection
 // that this package makes for a task goes through dial.
-func (d *dialer) dial(ctx context.Context, inner *side, t target, timeout time.Duration) (_ *upstream, err error) {
+func (d *dialer) dial(ctx context.Context, programConn *side, t target, limit time.Duration) (_ *upstream, err error) {
 	if err := d.service.limiters.awaitDial(ctx, d.owner, t.at); err != nil {
 		return nil, err
 	}
@@ -146,21 +142,21 @@ func (d *dialer) dial(ctx context.Context, inner *side, t target, timeout time.D
 	if !t.allowedBy(d.policy.current()) {
 		return nil, d.policy.refuse(t.String(), task.HostNotListed)
 	}
-	u := &upstream{dialer: d, target: t, inner: inner, largeBuffer: d.largeBuffers.take()}
+	u := &upstream{dialer: d, target: t, programConn: programConn, largeBuffer: d.largeBuffers.take()}
 	dialing, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	stopWatching := watch(dialCheck, inner.hasGivenUp, giveUp)
+	stopWatching := watch(dialCheckInterval, programConn.peerHasGivenUp, giveUp)
 	defer stopWatching()
 	netDialer := &net.Dialer{
-		Timeout: timeout,
+		Timeout: limit,
 		Control: func(_, _ string, raw syscall.RawConn) error {
 			return control(raw, func(fd int) error { return setOptions(fd, u.largeBuffer) })
 		},
 	}
-	outer, err := d.service.dial(dialing, netDialer, t.at)
+	hostConn, err := d.service.dial(dialing, netDialer, t.at)
 	if err == nil {
-		u.outer = &side{TCPConn: outer, web: inner.web}
-		u.unwatch = context.AfterFunc(ctx, func() { u.outer.Close() })
+		u.hostConn = &side{TCPConn: hostConn, isWebPort: programConn.isWebPort}
+		u.unwatch = context.AfterFunc(ctx, func() { u.hostConn.Close() })
 		if d.policy.admit(u) {
 			return u, nil
 		}

@@ -18,20 +18,19 @@ import (
 	"ecs/internal/task"
 )
 
-// These are the maximum sizes in bytes of a DNS message over UDP and over TCP.
 const (
-	maxDatagram = 512
-	maxMessage  = 1<<16 - 1
+	maxDatagram = 512       // maxDatagram is the maximum size in bytes of a DNS message over UDP.
+	maxMessage  = 1<<16 - 1 // maxMessage is the maximum size in bytes of a DNS message over TCP.
 )
 
 // nameServer answers the DNS queries of one task. It never forwards a query, and instead makes its own lookup if the
 // name is allowed. A program therefore cannot smuggle data out in the other fields of a query, or in the mix of upper
 // and lower case in the name.
 type nameServer struct {
-	names   *names
-	policy  *policy
-	lookups share
-	limiter *rate.Limiter
+	dnsCache *dnsCache
+	policy   *policy
+	lookups  share
+	limiter  *rate.Limiter
 }
 
 // serveDatagrams answers queries over UDP. It returns when ctx has ended and conn is closed.
@@ -98,7 +97,7 @@ func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byt
 		records, m.RCode = s.find(ctx, q)
 		for _, body := range records {
 			m.Answers = append(m.Answers, dns.Resource{
-				Header: dns.ResourceHeader{Name: q.Name, Class: q.Class, TTL: uint32(addressAge / time.Second)},
+				Header: dns.ResourceHeader{Name: q.Name, Class: q.Class, TTL: uint32(addressTTL / time.Second)},
 				Body:   body,
 			})
 		}
@@ -116,21 +115,21 @@ func (s *nameServer) respond(ctx context.Context, query []byte, limit int) []byt
 // responds that the name does not exist, because any other error would make DNS clients retry.
 func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBody, dns.RCode) {
 	name, ok := hostlist.Name(q.Name.String())
-	// The agent tells the user which hosts it has refused for a task. Reverse lookups are refused without such a
-	// report, because many programs make them and work without the result.
+	// Reverse lookups are refused without being listed among the task's refused hosts, because many programs make them
+	// and work without the result.
 	isReverseLookup := strings.HasSuffix(name, ".arpa") && q.Type == dns.TypePTR
 	if !ok || isReverseLookup {
 		return nil, dns.RCodeNameError
 	}
-	if strings.HasSuffix("."+name, ".localhost") || name == s.names.cfg.Hostname {
+	if strings.HasSuffix("."+name, ".localhost") || name == s.dnsCache.cfg.Hostname {
 		if q.Type != dns.TypeA {
 			return nil, dns.RCodeSuccess
 		}
-		return []dns.ResourceBody{&dns.AResource{A: listenAt.Addr().As4()}}, dns.RCodeSuccess
+		return []dns.ResourceBody{&dns.AResource{A: listenAddr.Addr().As4()}}, dns.RCodeSuccess
 	}
 	if !s.policy.current().Resolves(name) {
-		// policy.refuse reports the name to the user as a refused host. SRV queries such as _http._tcp.HOST are not
-		// reported, because apt makes one before it asks for a host's address, and works without the result.
+		// SRV queries such as _http._tcp.HOST are not listed among the task's refused hosts. apt makes such a query
+		// before it asks for a host's address, and works without the result.
 		isWebService := strings.HasPrefix(name, "_http._tcp.") || strings.HasPrefix(name, "_https._tcp.")
 		if !isWebService || q.Type != dns.TypeSRV {
 			_ = s.policy.refuse(name, task.HostNotListed)
@@ -157,7 +156,7 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (records []dns.ResourceBody, err error) {
 	switch kind {
 	case dns.TypeA:
-		found, err := s.names.resolve(ctx, name)
+		found, err := s.dnsCache.resolve(ctx, name)
 		for _, addr := range found {
 			records = append(records, &dns.AResource{A: addr.As4()})
 		}
@@ -166,10 +165,10 @@ func (s *nameServer) lookUp(ctx context.Context, name string, kind dns.Type) (re
 		// No IPv6 addresses are returned, but the name is still resolved, so that the AAAA query fails whenever the A
 		// query fails. If the A query failed temporarily and the AAAA query returned an empty list, glibc would report
 		// the permanent error that the name has no address.
-		_, err = s.names.resolve(ctx, name)
+		_, err = s.dnsCache.resolve(ctx, name)
 		return nil, err
 	}
-	end := s.policy.beginTry(name, task.HostDNSFailed)
+	end := s.policy.trackPending(name, task.HostDNSFailed)
 	records, err = s.lookUpOther(ctx, name, kind)
 	if isNotFound(err) {
 		// The resolver reports "not found" both for an unknown name and for a name without records of this type. The
@@ -186,7 +185,7 @@ func (s *nameServer) lookUpOther(
 ) (records []dns.ResourceBody, _ error) {
 	ctx, cancel := lookupContext(ctx)
 	defer cancel()
-	resolver := s.names.cfg.Resolver
+	resolver := s.dnsCache.cfg.Resolver
 	switch kind {
 	case dns.TypeMX:
 		found, err := resolver.LookupMX(ctx, name+".")

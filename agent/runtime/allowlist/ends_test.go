@@ -37,9 +37,9 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			// The Close above sent a TCP reset, which must not reach the other end before this write. Normally the
-			// proxy can't pass the reset on yet, because fill has filled the socket buffers. On a busy machine, fill
-			// may return before they are full, and the reset arrives too early. Skip this case.
+			// Skip this round, because the reset from the Close above has arrived before the write. Normally the full
+			// socket buffers keep the proxy from passing the reset on so early. On a busy machine, fill may return
+			// before they are full.
 			continue
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {
@@ -79,9 +79,9 @@ func TestAnAddressKeepsItsServerWhenNamesMoveOrShareIt(t *testing.T) {
 	b := w.task("good.test:22", "*.pages.test")
 	old := netip.MustParseAddr(b.lookUp("good.test"))
 	for i := range 10 {
-		b.dialer.names.remember(fmt.Sprintf("p%d.pages.test", i), resolved{[]netip.Addr{old}, time.Now(), nil})
+		b.dialer.dnsCache.store(fmt.Sprintf("p%d.pages.test", i), lookupResult{[]netip.Addr{old}, time.Now(), nil})
 	}
-	b.dialer.names.remember("good.test", resolved{[]netip.Addr{old.Next()}, time.Now(), nil})
+	b.dialer.dnsCache.store("good.test", lookupResult{[]netip.Addr{old.Next()}, time.Now(), nil})
 	b.dial("203.0.113.1:22")
 	w.accept()
 	w.wantDials("203.0.113.1:22")
@@ -91,7 +91,8 @@ func TestTinyChunksAreReadAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, began := NewService(Config{}).Serve(nil, "team", State{}, nil), time.Now()
 		defer p.Close()
-		from := newLineReader(strings.NewReader(strings.Repeat("1\r\na\r\n", stepRate)+"0\r\n\r\n"), func(steps int) error { return p.dialer.spend(t.Context(), steps) })
+		from := newLineReader(strings.NewReader(strings.Repeat("1\r\na\r\n", parseStepRate)+"0\r\n\r\n"),
+			func(steps int) error { return p.dialer.throttle(t.Context(), steps) })
 		if err := (&request{chunked: true}).forward(io.Discard, from); err != nil || time.Since(began).Round(time.Second) != 2*time.Second {
 			t.Errorf("got %v after %s, want 2s", err, time.Since(began))
 		}

@@ -43,7 +43,7 @@ func newForwarder(o *origin) *forwarder {
 		ExpectContinueTimeout:  time.Second,
 		HTTP2: &http.HTTP2Config{
 			MaxReadFrameSize:          http2Frame,
-			MaxReceiveBufferPerStream: responseWindow,
+			MaxReceiveBufferPerStream: responseStreamWindow,
 		},
 	}
 	return &forwarder{o, transport}
@@ -56,13 +56,13 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer f.work.leave()
 	headers, _ := f.headers.of(f.name)
-	asked, _ := hostlist.Name(strings.TrimSuffix(r.Host, ":443"))
+	hostHeader, _ := hostlist.Name(strings.TrimSuffix(r.Host, ":443"))
 	switch {
 	case slices.Contains(refusedMethods, strings.ToUpper(r.Method)):
 		why := fmt.Sprintf("its method could reveal the secret that is added to requests to %s", f.name)
 		f.recordBadRequest()
 		f.refuse(w, http.StatusMethodNotAllowed, why)
-	case asked != f.name:
+	case hostHeader != f.name:
 		why := fmt.Sprintf("a secret is added to the requests of this connection, so their header Host must be %s",
 			f.name)
 		f.recordBadRequest()
@@ -75,7 +75,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		// An HTTP/2 stream counts towards the task's limit on connections, because a stream can use as much memory as a
 		// connection.
-		release, err := f.takeSlot(&f.oneStream)
+		release, err := f.takeConnectionSlot(&f.freeStreamInUse)
 		if err != nil {
 			f.fail(w, r, err)
 			return
@@ -107,8 +107,8 @@ func (f *forwarder) forwardHTTP1(w http.ResponseWriter, r *http.Request, headers
 	forwarded.Body = io.NopCloser(r.Body) // ReverseProxy would close the body before the flush below.
 	f.forward(w, forwarded, headers)
 	if r.ContentLength != 0 && r.Header.Get("Upgrade") == "" {
-		// The response is flushed before the deferred r.Body.Close, to avoid a deadlock. Close may wait for the rest of
-		// the body, while the program waits for the response before it sends more.
+		// This flush avoids a deadlock. The deferred r.Body.Close may wait for the rest of the body, while the program
+		// waits for the response before it sends more.
 		_ = control.Flush()
 	}
 }
@@ -163,19 +163,19 @@ func urlAt(host string, r *http.Request) *url.URL {
 	return u
 }
 
-// recordBadRequest lists the host among the task's refused hosts, because one of its requests was refused.
+// recordBadRequest lists the host among the task's refused hosts, because a request for that host was refused.
 func (f *forwarder) recordBadRequest() {
-	// net/http also takes a request for malformed if the agent has stopped reading it.
+	// Once f.lifetime has ended, the agent stops reading. net/http then treats a half-read request as malformed, which
+	// is not the program's fault.
 	if f.lifetime.Err() == nil {
 		_ = f.policy.refuse(f.name, task.HostBadRequest)
 	}
 }
 
-// refuse sends an error response instead of forwarding a request. Each refusal counts against the task's rate limit as
-// much as a new connection does. Refusals are answered at once, so without the limit a program could keep the agent
-// busy by sending such requests in a tight loop.
+// refuse sends an error response instead of forwarding a request. It throttles the task as much as a new connection
+// would. Otherwise a program could keep the agent busy by sending refused requests in a tight loop.
 func (f *forwarder) refuse(w http.ResponseWriter, status int, why string) {
-	if f.spend(stepRate/connectionRate) == nil {
+	if f.throttle(parseStepRate/connectionRate) == nil {
 		http.Error(w, refusalText(why), status)
 		return
 	}
@@ -208,9 +208,9 @@ func (f *forwarder) fail(w http.ResponseWriter, _ *http.Request, err error) {
 	http.Error(w, fmt.Sprintf("ECS has got no response from %s: %v.", f.name, err), http.StatusBadGateway)
 }
 
-// flushingWriter flushes a response after each write, so that streamed data reaches the program at once. It does not
-// flush after the last write of a response with a Content-Length. This lets net/http send the last bytes and the end of
-// the response together.
+// flushingWriter flushes a response after each write, so that streamed data reaches the program at once. It skips the
+// flush after the write that completes the Content-Length, so that net/http can send the last bytes together with the
+// end of the response.
 type flushingWriter struct {
 	http.ResponseWriter
 	written int64

@@ -146,7 +146,7 @@ func TestOnlyUnansweredReadsArePaidFor(t *testing.T) {
 	defer theirs.Close()
 	echoing.Go(func() { _, _ = io.Copy(theirs, theirs) })
 	paid := 0
-	conn := &metered{Conn: ours, spend: func(steps int) error { paid += steps; return nil }}
+	conn := &metered{Conn: ours, throttle: func(steps int) error { paid += steps; return nil }}
 	must(conn.Write(make([]byte, 4<<10)))
 	for range 10 {
 		must(conn.Read(make([]byte, 1)))

@@ -25,10 +25,10 @@ type headerTable struct {
 	mu        sync.Mutex
 	headers   *task.Headers        // headers is nil until the leader has sent the headers.
 	authority *authority.Authority // authority is the task's CA. It is nil until the leader has sent the CA's key.
-	// awaited holds the hosts whose requests got secret headers before the agent restarted. Connections to these hosts
-	// wait until the leader sends the headers again. If awaited is nil, the hosts are unknown, and connections to all
-	// hosts wait.
-	awaited map[string]bool
+	// expectedHosts holds the hosts whose requests got secret headers before the agent restarted. Connections to these
+	// hosts wait until the leader sends the headers again. If expectedHosts is nil, the hosts are unknown, and
+	// connections to all hosts wait.
+	expectedHosts map[string]bool
 	// passthrough holds the open TLS connections that the agent forwards without decrypting them. Each value is the
 	// connection's TLS server name.
 	passthrough map[*side]string
@@ -39,24 +39,23 @@ type headerTable struct {
 func newHeaderTable(hosts []string) *headerTable {
 	t := &headerTable{arrived: make(chan struct{}), passthrough: map[*side]string{}}
 	if hosts != nil {
-		t.awaited = map[string]bool{}
+		t.expectedHosts = map[string]bool{}
 	}
 	for _, host := range hosts {
-		t.awaited[host] = true
+		t.expectedHosts[host] = true
 	}
 	return t
 }
 
-// replace installs a new set of secret headers. The new set may cover a host that the old set did not. Open connections
-// to that host are not being decrypted, so their requests would silently go out without the headers. replace therefore
-// resets those connections.
+// replace installs a new set of secret headers. It resets the passthrough connections to hosts that now need headers,
+// because their requests would silently go out without the headers.
 func (t *headerTable) replace(h *task.Headers) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case h.Key == nil && t.headers != nil && bytes.Equal(h.Sum, t.headers.Sum):
-		// A cluster that was restored from a backup has only a hash of the header values, so the leader has sent just
-		// that hash. It matches the values that the table already has, so keep them.
+		// The leader has withheld the header values and sent only their hash, as it does after the cluster is restored
+		// from a backup. The hash matches the values in the table, so the table keeps them.
 		return nil
 	case h.Key != nil && t.authority == nil:
 		t.authority, err = authority.New(h.Key)
@@ -68,23 +67,23 @@ func (t *headerTable) replace(h *task.Headers) (err error) {
 		close(t.arrived)
 	}
 	t.headers = h
-	for inner, name := range t.passthrough {
-		if t.hasLocked(name) {
-			inner.Close()
+	for programConn, name := range t.passthrough {
+		if t.needsHeadersLocked(name) {
+			programConn.Close()
 		}
 	}
 	return nil
 }
 
-// hasLocked reports whether requests to the named host get headers. Until the leader has sent the headers, it reports
-// whether headers are expected for the host. The caller must hold t.mu.
-func (t *headerTable) hasLocked(name string) (has bool) {
+// needsHeadersLocked reports whether requests to the named host get headers. Until the leader has sent the headers, it
+// reports whether headers are expected for the host. The caller must hold t.mu.
+func (t *headerTable) needsHeadersLocked(name string) (has bool) {
 	if t.headers != nil {
 		_, has = task.MatchHost(t.headers.ByHost, name)
 		return has
 	}
-	_, has = task.MatchHost(t.awaited, name)
-	return has || t.awaited == nil
+	_, has = task.MatchHost(t.expectedHosts, name)
+	return has || t.expectedHosts == nil
 }
 
 // hosts returns the hosts whose requests get secret headers, or nil if these hosts are unknown. The agent saves the
@@ -95,37 +94,37 @@ func (t *headerTable) hosts() []string {
 	switch {
 	case t.headers != nil:
 		return slices.AppendSeq([]string{}, maps.Keys(t.headers.ByHost))
-	case t.awaited != nil:
-		return slices.AppendSeq([]string{}, maps.Keys(t.awaited))
+	case t.expectedHosts != nil:
+		return slices.AppendSeq([]string{}, maps.Keys(t.expectedHosts))
 	}
 	return nil
 }
 
 // shouldIntercept reports whether the agent must decrypt a TLS connection to the named host in order to add headers. If
-// headers are expected for the host, it first waits for the leader to send them. If the result is false, the connection
-// is recorded in t.passthrough, so the caller must call forget when the connection has ended.
-func (t *headerTable) shouldIntercept(ctx context.Context, name string, inner *side) bool {
+// headers are expected for the host, it first waits for the leader to send them. If it returns false, it has added the
+// connection to t.passthrough, and the caller must call forget when the connection has ended.
+func (t *headerTable) shouldIntercept(ctx context.Context, name string, programConn *side) bool {
 	t.mu.Lock()
-	needed := t.hasLocked(name)
+	needed := t.needsHeadersLocked(name)
 	t.mu.Unlock()
 	if needed {
-		// Ignore a timeout. If the headers have not arrived, then neither has the task's CA key, which comes with them.
-		// Without that key, connection.intercept refuses the connection.
+		// A timeout needs no handling here. The task's CA key arrives together with the headers, and
+		// connection.intercept refuses the connection if that key is missing.
 		_ = wait.Either(ctx, headersTimeout, t.arrived, nil)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	needed = t.hasLocked(name)
+	needed = t.needsHeadersLocked(name)
 	if !needed {
-		t.passthrough[inner] = name
+		t.passthrough[programConn] = name
 	}
 	return needed
 }
 
-func (t *headerTable) forget(inner *side) {
+func (t *headerTable) forget(programConn *side) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.passthrough, inner)
+	delete(t.passthrough, programConn)
 }
 
 // of returns the current headers for the named host, and the task's certificate authority. The caller must not change

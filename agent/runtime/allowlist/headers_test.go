@@ -66,8 +66,8 @@ func bearer(token string, hosts ...string) *task.Headers {
 	return h
 }
 
-// signedIn is a test task that has secret headers, which the agent adds to the task's requests. roots holds the root
-// certificates that the task's programs trust. They come from Proxy.Trust.
+// signedIn is a fake container whose task has secret headers. roots holds the certificates from Proxy.Trust, which the
+// task's programs trust.
 type signedIn struct {
 	*box
 	roots *x509.CertPool

@@ -27,10 +27,10 @@ var alertAccessDenied = []byte{21, 3, 3, 0, 2, 2, 49}
 // readHello reads a TLS ClientHello, which may span many packets and TLS records. It returns the server name, or "" if
 // there is no valid one. It also returns all bytes that it has read. readHello does not use crypto/tls, because that
 // package refuses server names with a final dot, and Python and Node.js send such names.
-func readHello(r io.Reader, spend spender) (name string, read []byte) {
+func readHello(r io.Reader, throttle throttleFunc) (name string, read []byte) {
 	var seen, message bytes.Buffer
 	r = io.TeeReader(io.LimitReader(r, maxHead), &seen)
-	for spend(1) == nil {
+	for throttle(1) == nil {
 		var header [5]byte
 		if _, err := io.ReadFull(r, header[:]); err != nil || header[0] != recordHandshake {
 			break

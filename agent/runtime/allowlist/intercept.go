@@ -20,22 +20,21 @@ import (
 const (
 	// idleTimeout is how long a connection that the agent decrypts may stay open without a request.
 	idleTimeout = 5 * time.Minute
-	// Reads from a connection count towards the task's rate limit, but each KiB written to the connection earns one
-	// free read. A connection stops earning free reads once it has saved up maxFreeReads.
+	// A metered connection stops earning free reads once it has saved up maxFreeReads. It earns one for each KiB
+	// written, and a free read does not count towards the task's rate limit.
 	maxFreeReads = 256
 )
 
-// These sizes are in bytes. They keep the agent's HTTP/2 buffers for one connection near connectionMemory, which is the
-// memory that the agent budgets for a connection.
+// These sizes in bytes keep the HTTP/2 buffers of one connection near the agent's budget, connectionMemory.
 const (
 	// http2Frame is the maximum size of an HTTP/2 frame.
 	http2Frame = 16 << 10
-	// requestWindow is how much of one request's body the agent buffers (the HTTP/2 flow control window).
-	requestWindow = 128 << 10
-	// requestsWindow is how much the agent buffers for all request bodies on one connection together.
-	requestsWindow = 256 << 10
-	// responseWindow is how much of one response's body the agent buffers.
-	responseWindow = 512 << 10
+	// requestStreamWindow is how much of one request's body the agent buffers (the HTTP/2 flow control window).
+	requestStreamWindow = 128 << 10
+	// requestConnWindow is how much the agent buffers for all request bodies on one connection together.
+	requestConnWindow = 256 << 10
+	// responseStreamWindow is how much of one response's body the agent buffers.
+	responseStreamWindow = 512 << 10
 )
 
 // discardLog drops the log messages of net/http, because a program could fill the agent's log with them.
@@ -50,7 +49,7 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 	}
 	ctx, end := context.WithCancel(ctx)
 	host := &origin{connection: c, lifetime: ctx, name: name}
-	defer host.work.await()
+	defer host.work.closeAndWait()
 	defer end()
 	first, err := host.connect()
 	if err != nil {
@@ -61,14 +60,14 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 		return err
 	}
 	helloParsed := false
-	inner := &replayed{side: c.inner, from: io.MultiReader(bytes.NewReader(hello), c.inner)}
-	conn := tls.Server(inner, &tls.Config{
+	programConn := &replayed{side: c.programConn, from: io.MultiReader(bytes.NewReader(hello), c.programConn)}
+	conn := tls.Server(programConn, &tls.Config{
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			helloParsed = true
 			offered := slices.DeleteFunc([]string{"h2", "http/1.1"}, func(p string) bool {
 				return !slices.Contains(h.SupportedProtos, p)
 			})
-			defer c.limitReads(nameTimeout)
+			defer c.setReadTimeout(nameTimeout)
 			return &tls.Config{
 				Certificates:           []tls.Certificate{*cert},
 				NextProtos:             host.negotiate(first, offered),
@@ -78,7 +77,7 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 	})
 	err = conn.HandshakeContext(ctx)
 	alert, _ := errors.AsType[*net.OpError](err)
-	c.limitReads(0)
+	c.setReadTimeout(0)
 	switch {
 	case err == nil:
 		serveOne(ctx, conn, newForwarder(host))
@@ -91,16 +90,16 @@ func (c *connection) intercept(ctx context.Context, name string, hello []byte) e
 		_ = c.policy.refuse(name, task.HostNotTrusted)
 	}
 	end()
-	c.inner.flush(0)
+	c.programConn.awaitAcked(0)
 	return nil
 }
 
 // serveOne serves HTTP on one connection until the connection has ended. Reads from the connection count towards the
 // task's rate limit.
 func serveOne(ctx context.Context, conn *tls.Conn, f *forwarder) {
-	l := &oneConnection{closed: make(chan struct{})}
+	l := &singleConnListener{closed: make(chan struct{})}
 	program := &refusalWriter{
-		metered: &metered{Conn: conn, spend: f.spend, closed: sync.OnceFunc(func() { close(l.closed) })},
+		metered: &metered{Conn: conn, throttle: f.throttle, onClose: sync.OnceFunc(func() { close(l.closed) })},
 		report:  f.recordBadRequest,
 	}
 	l.conn = program
@@ -116,8 +115,8 @@ func serveOne(ctx context.Context, conn *tls.Conn, f *forwarder) {
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          100,
 			MaxReadFrameSize:              http2Frame,
-			MaxReceiveBufferPerStream:     requestWindow,
-			MaxReceiveBufferPerConnection: requestsWindow,
+			MaxReceiveBufferPerStream:     requestStreamWindow,
+			MaxReceiveBufferPerConnection: requestConnWindow,
 		},
 	}
 	program.watch(server)
@@ -126,15 +125,15 @@ func serveOne(ctx context.Context, conn *tls.Conn, f *forwarder) {
 	_ = server.Serve(l) // Serve always returns the listener's error, which only says that the connection has ended.
 }
 
-// oneConnection is a net.Listener that yields a single connection. The second call of Accept blocks until that
+// singleConnListener is a net.Listener that yields a single connection. The second call of Accept blocks until that
 // connection is closed, and then fails.
-type oneConnection struct {
+type singleConnListener struct {
 	conn     net.Conn
 	accepted bool
 	closed   chan struct{}
 }
 
-func (l *oneConnection) Accept() (net.Conn, error) {
+func (l *singleConnListener) Accept() (net.Conn, error) {
 	if l.accepted {
 		<-l.closed
 		return nil, net.ErrClosed
@@ -143,37 +142,36 @@ func (l *oneConnection) Accept() (net.Conn, error) {
 	return l.conn, nil
 }
 
-func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
-func (l *oneConnection) Close() error   { return nil }
+func (l *singleConnListener) Addr() net.Addr { return l.conn.LocalAddr() }
+func (l *singleConnListener) Close() error   { return nil }
 
-// metered is a connection whose reads count towards the task's rate limit. That limit bounds how much parsing a program
-// can make the agent do, in units called steps (see stepRate). A read costs just one step, because it returns at most
-// one TLS record or one HTTP/2 frame.
+// metered is a connection whose reads count towards the task's rate limit for parsing (see parseStepRate). A read costs
+// just one step, because it returns at most one TLS record or one HTTP/2 frame.
 //
 // Each KiB that is written to the connection earns one free read. Without the free reads, the acknowledgements that an
 // HTTP/2 client sends during a download would use up the limit.
 type metered struct {
 	net.Conn
-	spend  spender
-	closed func() // closed is called by every call of Close, so it must be safe to call more than once.
-	free   atomic.Int64
+	throttle  throttleFunc
+	onClose   func() // onClose is called by every call of Close, so it must be safe to call more than once.
+	freeReads atomic.Int64
 }
 
 func (m *metered) Read(p []byte) (int, error) {
 	n, err := m.Conn.Read(p)
 	switch {
 	case n == 0 || err != nil:
-	case m.free.Load() > 0:
-		m.free.Add(-1)
+	case m.freeReads.Load() > 0:
+		m.freeReads.Add(-1)
 	default:
-		err = m.spend(1)
+		err = m.throttle(1)
 	}
 	return n, err
 }
 
 func (m *metered) Write(p []byte) (int, error) {
-	if m.free.Load() < maxFreeReads {
-		m.free.Add(int64(len(p) >> 10))
+	if m.freeReads.Load() < maxFreeReads {
+		m.freeReads.Add(int64(len(p) >> 10))
 	}
 	return m.Conn.Write(p)
 }
@@ -187,7 +185,7 @@ func (m *metered) CloseWrite() error {
 }
 
 func (m *metered) Close() error {
-	defer m.closed()
+	defer m.onClose()
 	return m.Conn.Close()
 }
 

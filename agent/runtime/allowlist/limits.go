@@ -18,10 +18,13 @@ const (
 	maxLargeBuffers = 16
 )
 
-// These constants say how many file descriptors and how many bytes of memory one connection can use in the agent.
 const (
-	connectionFiles   = 6 // A connection has two sockets and two pipes (one per direction), and each pipe has two ends.
-	connectionMemory  = 1 << 20
+	// connectionFiles is how many file descriptors one connection can use in the agent: two sockets, and both ends of
+	// one pipe for each direction.
+	connectionFiles = 6
+	// connectionMemory is how many bytes of the agent's memory one connection can use.
+	connectionMemory = 1 << 20
+	// largeBufferMemory is how many bytes one large receive buffer can use.
 	largeBufferMemory = 4 << 20
 )
 
@@ -48,10 +51,10 @@ func poolsOfMachine() pools {
 	}
 }
 
-// pool divides a limited resource, such as connections, among the tasks of a node. One unit of the resource is a slot.
-// A task may take at most half of the slots that other tasks have left free. The tasks of one owner may together take
-// at most three quarters of the slots that other owners have left free. Some slots therefore remain for the next task
-// and for the next owner.
+// pool divides the slots of a limited resource, such as connections, among the tasks of a node. Two rules leave some
+// slots for the next task and for the next owner:
+//   - A task may take at most half of the slots that other tasks have left free.
+//   - An owner's tasks may together take at most three quarters of the slots that other owners have left free.
 type pool struct {
 	perTask int
 

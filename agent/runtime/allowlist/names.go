@@ -14,50 +14,51 @@ import (
 )
 
 const (
-	// addressAge is how long the addresses of a name are cached. The time is short because Go's resolver does not
+	// addressTTL is how long the addresses of a name are cached. The time is short because Go's resolver does not
 	// report the real TTL.
-	addressAge = 10 * time.Second
-	// failureAge is how long a failed DNS lookup is cached. Programs send an A query and an AAAA query together, and
+	addressTTL = 10 * time.Second
+	// failureTTL is how long a failed DNS lookup is cached. Programs send an A query and an AAAA query together, and
 	// this is just long enough to answer both with the same failure.
-	failureAge    = 100 * time.Millisecond
+	failureTTL    = 100 * time.Millisecond
 	lookupTimeout = 10 * time.Second
-	// The next three constants limit one task's DNS cache: the number of names, the number of addresses, and the number
-	// of names that are remembered for one address.
-	maxNames          = 256
+	// maxNames is how many names one task's DNS cache holds.
+	maxNames = 256
+	// maxKnownAddresses is how many addresses the cache can map back to names.
 	maxKnownAddresses = 1024
+	// maxNamesOfAddress is how many names the cache holds for one address.
 	maxNamesOfAddress = 4
 	// maxAddressesOfName is how many addresses of one name are kept. This many always fit into a DNS response over UDP.
 	maxAddressesOfName = 12
 )
 
-// names is the DNS cache of one task. It resolves the host names that the task's allowlist allows, and remembers which
-// addresses each name has had. It is safe for concurrent use.
-type names struct {
-	cfg      *Config
-	policy   *policy
-	relearnt sync.Once
+// dnsCache resolves and caches the host names that one task's allowlist allows. It also maps addresses back to the
+// names that have resolved to them. It is safe for concurrent use.
+type dnsCache struct {
+	cfg        *Config
+	policy     *policy
+	refillOnce sync.Once
 
 	mu     sync.Mutex
-	byName *simplelru.LRU[string, resolved]
+	byName *simplelru.LRU[string, lookupResult]
 	// byAddress holds the names that have resolved to each address, with the most recently resolved name first.
 	byAddress *simplelru.LRU[netip.Addr, []string]
 }
 
-type resolved struct {
+type lookupResult struct {
 	addresses []netip.Addr
 	at        time.Time
 	err       error
 }
 
-func (r resolved) isStale() bool {
+func (r lookupResult) isStale() bool {
 	age := time.Since(r.at)
-	return age > addressAge || r.err != nil && age > failureAge
+	return age > addressTTL || r.err != nil && age > failureTTL
 }
 
-func newNames(cfg *Config, p *policy) *names {
-	n := &names{cfg: cfg, policy: p}
+func newDNSCache(cfg *Config, p *policy) *dnsCache {
+	n := &dnsCache{cfg: cfg, policy: p}
 	// NewLRU fails only for a size of 0.
-	n.byName, _ = simplelru.NewLRU[string, resolved](maxNames, nil)
+	n.byName, _ = simplelru.NewLRU[string, lookupResult](maxNames, nil)
 	n.byAddress, _ = simplelru.NewLRU[netip.Addr, []string](maxKnownAddresses, nil)
 	return n
 }
@@ -65,36 +66,37 @@ func newNames(cfg *Config, p *policy) *names {
 // resolve looks up a name, and returns those of its addresses that tasks are permitted to reach. The caller must not
 // change the result. resolve returns a refusal if no address is permitted. If the allowlist does not allow the name,
 // resolve refuses it without a lookup.
-func (n *names) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
+func (n *dnsCache) resolve(ctx context.Context, name string) ([]netip.Addr, error) {
 	if !n.policy.current().Resolves(name) {
 		return nil, n.policy.refuse(name, task.HostNotListed)
 	}
-	known := n.last(name)
+	known := n.cached(name)
 	if known.isStale() {
-		end := n.policy.beginTry(name, task.HostDNSFailed)
+		end := n.policy.trackPending(name, task.HostDNSFailed)
 		addresses, err := n.lookUp(ctx, name)
 		end(err)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		known = resolved{addresses, time.Now(), err}
+		known = lookupResult{addresses, time.Now(), err}
 	}
-	n.remember(name, known)
+	n.store(name, known)
 	if known.err == nil && len(known.addresses) == 0 {
 		return nil, n.policy.refuse(name, task.HostDenied)
 	}
 	return known.addresses, known.err
 }
 
-// last returns the result of the last lookup of a name. It returns the zero value if the name is not in the cache.
-func (n *names) last(name string) resolved {
+// cached returns the result of the last lookup of a name, even if it is stale. It returns the zero value if the name is
+// not in the cache.
+func (n *dnsCache) cached(name string) lookupResult {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	known, _ := n.byName.Get(name)
 	return known
 }
 
-func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr, err error) {
+func (n *dnsCache) lookUp(ctx context.Context, name string) (permitted []netip.Addr, err error) {
 	ctx, cancel := lookupContext(ctx)
 	defer cancel()
 	// The final dot keeps the resolver from appending a search domain.
@@ -108,17 +110,16 @@ func (n *names) lookUp(ctx context.Context, name string) (permitted []netip.Addr
 	return permitted, err
 }
 
-func (n *names) remember(name string, r resolved) {
-	// On ports other than 80 and 443, the proxy cannot read the host name from the traffic, so it looks the address up
-	// in n.byAddress. That cache keeps only a few names for each address. Once an address has that many, a new name
-	// replaces an old one only if the allowlist allows the new name on such a port.
-	needed := n.policy.current().AllowsBeyondWeb(name)
+func (n *dnsCache) store(name string, r lookupResult) {
+	// Once an address has maxNamesOfAddress names, only a name that is allowed on a port other than 80 and 443 may
+	// evict one. On those other ports the traffic carries no host name, so the proxy depends on n.byAddress.
+	allowedBeyondWeb := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.byName.Add(name, r)
 	for _, addr := range r.addresses {
 		others, _ := n.byAddress.Get(addr)
-		if len(others) == maxNamesOfAddress && !needed {
+		if len(others) == maxNamesOfAddress && !allowedBeyondWeb {
 			continue
 		}
 		others = slices.DeleteFunc(slices.Clone(others), func(other string) bool { return other == name })
@@ -128,7 +129,7 @@ func (n *names) remember(name string, r resolved) {
 
 // nameOf returns a host name that has resolved to the given address, or "" if no such name is known. Among several
 // names, it prefers one that the allowlist allows on the given port.
-func (n *names) nameOf(to netip.AddrPort) string {
+func (n *dnsCache) nameOf(to netip.AddrPort) string {
 	n.mu.Lock()
 	known, _ := n.byAddress.Get(to.Addr())
 	n.mu.Unlock()
@@ -140,13 +141,13 @@ func (n *names) nameOf(to netip.AddrPort) string {
 	return known[max(0, allowed)]
 }
 
-// relearn refills the task's DNS cache, which is lost when the agent restarts. Only the first call has an effect.
+// refill looks up the names that are allowed on ports other than 80 and 443, because a restart of the agent empties the
+// cache. Only the first call has an effect.
 //
-// A program may have resolved a name before the restart, and may keep connecting to that address without another
-// lookup. On ports 80 and 443, the proxy reads the host name from the traffic. On other ports, it can identify the host
-// only from the cache. So relearn looks up all names that are allowed on those other ports.
-func (n *names) relearn(ctx context.Context) {
-	n.relearnt.Do(func() {
+// A program may keep connecting to an address that it resolved before the restart. On ports 80 and 443, the proxy reads
+// the host name from the traffic. On other ports, only the cache can map the address to a name.
+func (n *dnsCache) refill(ctx context.Context) {
+	n.refillOnce.Do(func() {
 		// The timeout is short, because these lookups delay a program's connection, even one that will be refused.
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout/5)
 		defer cancel()
@@ -156,7 +157,7 @@ func (n *names) relearn(ctx context.Context) {
 			lookups.Go(func() error {
 				addresses, err := n.lookUp(ctx, name)
 				if err == nil {
-					n.remember(name, resolved{addresses, time.Now(), nil})
+					n.store(name, lookupResult{addresses, time.Now(), nil})
 				}
 				return err
 			})

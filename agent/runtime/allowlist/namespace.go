@@ -23,10 +23,10 @@ import (
 // These addresses must be the same in every release. After a restart or an upgrade, the agent takes over running
 // containers that were set up with them.
 var (
-	// listenAt is the address of the agent's DNS socket and TCP listener in the container. Programs send DNS queries
-	// there by default. The TCP listener, which receives all outgoing connections, uses the same port number so that
-	// the agent occupies no other port in the container.
-	listenAt = netip.MustParseAddrPort("127.0.0.1:53")
+	// listenAddr is the address of the agent's DNS socket and TCP listener in the container. Programs send DNS queries
+	// there by default. The TCP listener receives all outgoing connections, and shares the port number so that the
+	// agent occupies no other port in the container.
+	listenAddr = netip.MustParseAddrPort("127.0.0.1:53")
 	// taskAddress is the source address of a task's connections. The container needs an address besides 127.0.0.1, or
 	// else getaddrinfo may assume that IPv4 is unavailable. RFC 7335 reserves 192.0.0.2 for use inside a host.
 	taskAddress = netip.MustParseAddr("192.0.0.2")
@@ -118,7 +118,7 @@ func Probe() error {
 }
 
 // redirect configures the calling thread's network namespace so that packets to any IPv4 address stay inside it.
-// Outgoing TCP connections are redirected to the agent's listener at listenAt.
+// Outgoing TCP connections are redirected to the agent's listener at listenAddr.
 func redirect() error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -162,8 +162,8 @@ func redirect() error {
 }
 
 // addLink adds and returns a network interface for the container's address, taskAddress. Without this interface,
-// browsers and other programs would believe that they are offline. The interface carries no traffic. The routing table
-// treats every destination as local, so all packets travel over the loopback interface.
+// browsers and other programs would believe that they are offline. The interface carries no traffic, because the
+// routing table treats every destination as local and sends all packets over loopback.
 //
 // The new interface is a veth pair with both ends in the container's namespace, so it leads nowhere. The type "dummy"
 // would work too, but some kernels lack it. Most kernels have veth, because Docker's networks need it. Without veth,
@@ -194,7 +194,7 @@ func addLink(h *netlink.Handle) (netlink.Link, error) {
 //	reject
 //
 // The first two rules let the container reach its own addresses, loopback and taskAddress. The third redirects all
-// other TCP connections to listenAt. It uses tproxy because NAT would take entries in the connection tracking table,
+// other TCP connections to listenAddr. It uses tproxy because NAT would take entries in the connection tracking table,
 // which the whole machine shares. Without the last rule, the container's own network stack would answer a ping or other
 // packet to any address.
 func addRules() error {
@@ -230,8 +230,8 @@ func addRules() error {
 		{
 			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 			&expr.Cmp{Register: 1, Data: []byte{unix.IPPROTO_TCP}},
-			&expr.Immediate{Register: 1, Data: listenAt.Addr().AsSlice()},
-			&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, listenAt.Port())},
+			&expr.Immediate{Register: 1, Data: listenAddr.Addr().AsSlice()},
+			&expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, listenAddr.Port())},
 			&expr.TProxy{Family: unix.NFPROTO_IPV4, RegAddr: 1, RegPort: 2},
 			accept,
 		},
@@ -252,7 +252,7 @@ func listen() (*Sockets, error) {
 		})
 	}}
 	config.SetMultipathTCP(false)
-	l, err := config.Listen(context.Background(), "tcp4", listenAt.String())
+	l, err := config.Listen(context.Background(), "tcp4", listenAddr.String())
 	if err != nil {
 		return nil, err
 	}
@@ -260,7 +260,7 @@ func listen() (*Sockets, error) {
 	// The listen backlog is made shorter than Go's default, because each waiting connection buffers data in memory.
 	err = onSocket(s.connections, func(fd int) error { return unix.Listen(fd, maxConnections/2) })
 	if err == nil {
-		s.queries, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(listenAt))
+		s.queries, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(listenAddr))
 	}
 	if err != nil {
 		l.Close()

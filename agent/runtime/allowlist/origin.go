@@ -19,18 +19,17 @@ type origin struct {
 	*connection
 	lifetime context.Context // This context ends when the program's connection ends.
 	name     string
-	work     gate // work tracks running requests and open host connections, so that cleanup can wait for them.
+	work     workGroup // work tracks running requests and open host connections, so that cleanup can wait for them.
 
-	// The task has a limit on connections, and the program's connection to the proxy already takes one slot of it. That
-	// slot also covers one connection to the host and one HTTP/2 stream. oneConnection is true while such a connection
-	// exists, and oneStream while such a stream does. Each further one needs its own slot.
-	oneConnection, oneStream atomic.Bool
+	// The first connection to the host and the first HTTP/2 stream are free: they do not count against the task's
+	// connection limit, because the program's connection already does. These flags are true while the free connection
+	// or the free stream exists.
+	freeConnInUse, freeStreamInUse atomic.Bool
 
 	// protocols lists the HTTP versions (as TLS ALPN names) that both the program and the agent support.
 	protocols []string
-	// unused holds the first TLS connection to the host until a request needs it. The method negotiate stores the
-	// connection, and dialTLS takes it.
-	unused atomic.Pointer[tls.Conn]
+	// firstConn holds the TLS connection that negotiate has set up, until dialTLS takes it for the first request.
+	firstConn atomic.Pointer[tls.Conn]
 }
 
 // connect returns a new TCP connection to the host. The connection is closed at the latest when o.lifetime ends. A TLS
@@ -39,16 +38,16 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	if !o.work.enter() {
 		return nil, net.ErrClosed
 	}
-	free, err := o.takeSlot(&o.oneConnection)
+	releaseSlot, err := o.takeConnectionSlot(&o.freeConnInUse)
 	if err != nil {
 		o.work.leave()
 		return nil, err
 	}
 	release := func() {
-		free()
+		releaseSlot()
 		o.work.leave()
 	}
-	u, err := o.connectByName(o.lifetime, o.inner, target{o.name, o.to})
+	u, err := o.connectByName(o.lifetime, o.programConn, target{o.name, o.to})
 	if err != nil {
 		release()
 		return nil, err
@@ -56,24 +55,24 @@ func (o *origin) connect() (_ net.Conn, err error) {
 	// The proxy normally closes sockets with a TCP reset, so that the peer can't mistake truncated data for complete
 	// data. TLS detects truncation by itself, so this socket is closed in the ordinary way. A reset would only clutter
 	// the server's log.
-	_ = u.outer.SetLinger(-1)
-	conn := &metered{Conn: u.outer, spend: o.spend}
+	_ = u.hostConn.SetLinger(-1)
+	conn := &metered{Conn: u.hostConn, throttle: o.throttle}
 	ended := sync.OnceFunc(func() {
 		u.close()
 		release()
 	})
 	unwatch := context.AfterFunc(o.lifetime, ended)
-	conn.closed = func() {
+	conn.onClose = func() {
 		unwatch()
 		ended()
 	}
 	return conn, nil
 }
 
-// takeSlot counts a new connection to the host, or a new HTTP/2 stream, against the task's connection limit. It fails
-// if the limit is reached. One connection and one stream are free, because the program's connection to the proxy has
-// already been counted. freeInUse records whether the free one is taken. It is &o.oneConnection or &o.oneStream.
-func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
+// takeConnectionSlot counts a new connection to the host, or a new HTTP/2 stream, against the task's connection limit.
+// It fails if the limit is reached. One connection and one stream at a time are free. freeInUse is the flag for the
+// kind that the caller needs: &o.freeConnInUse or &o.freeStreamInUse.
+func (o *origin) takeConnectionSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):
 		return func() { freeInUse.Store(false) }, nil
@@ -83,9 +82,9 @@ func (o *origin) takeSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	return nil, o.policy.refuse(o.name, task.HostTooManyConnections)
 }
 
-// secure performs the TLS handshake with the host and verifies the host's certificate. If the handshake fails, secure
-// closes the connection.
-func (o *origin) secure(plain net.Conn) (*tls.Conn, error) {
+// handshake performs the TLS handshake with the host and verifies the host's certificate. It closes the connection if
+// that fails.
+func (o *origin) handshake(plain net.Conn) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(o.lifetime, dialTimeout)
 	defer cancel()
 	conn := tls.Client(plain, &tls.Config{ServerName: o.name, RootCAs: o.service.roots(), NextProtos: o.protocols})
@@ -109,11 +108,11 @@ func (o *origin) secure(plain net.Conn) (*tls.Conn, error) {
 // request then retries the handshake, and the program learns the reason for the failure from an HTTP response.
 func (o *origin) negotiate(first net.Conn, offered []string) []string {
 	o.protocols = offered
-	conn, err := o.secure(first)
+	conn, err := o.handshake(first)
 	if err != nil {
 		return offered
 	}
-	o.unused.Store(conn)
+	o.firstConn.Store(conn)
 	if chosen := conn.ConnectionState().NegotiatedProtocol; chosen != "" {
 		return []string{chosen}
 	}
@@ -122,11 +121,11 @@ func (o *origin) negotiate(first net.Conn, offered []string) []string {
 
 // dialTLS returns a TLS connection to the host. The http.Transport that forwards the program's requests calls it.
 func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
-	if conn := o.unused.Swap(nil); conn != nil {
+	if conn := o.firstConn.Swap(nil); conn != nil {
 		// This connection was opened in advance and has carried no request yet. The server may have closed it
 		// meanwhile, because servers do not wait long for the first request.
-		outer := conn.NetConn().(*metered).Conn.(*side)
-		if !outer.hasGivenUp() {
+		hostConn := conn.NetConn().(*metered).Conn.(*side)
+		if !hostConn.peerHasGivenUp() {
 			return conn, nil
 		}
 		conn.Close()
@@ -135,23 +134,23 @@ func (o *origin) dialTLS(context.Context, string, string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := o.secure(plain)
+	conn, err := o.handshake(plain)
 	if err != nil {
 		return nil, err
 	}
 	return conn, nil
 }
 
-// gate is like a sync.WaitGroup that can refuse new work. It is needed because goroutines of net/http may start a
+// workGroup is like a sync.WaitGroup that can refuse new work. It is needed because goroutines of net/http may start a
 // request or a dial even after the program's connection has ended.
-type gate struct {
+type workGroup struct {
 	mu      sync.Mutex
 	closed  bool
 	running sync.WaitGroup
 }
 
 // enter reports whether new work may begin. If so, the caller must call leave when the work has ended.
-func (g *gate) enter() bool {
+func (g *workGroup) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.closed {
@@ -160,10 +159,10 @@ func (g *gate) enter() bool {
 	return !g.closed
 }
 
-func (g *gate) leave() { g.running.Done() }
+func (g *workGroup) leave() { g.running.Done() }
 
-// await refuses all new work, and returns when the running work has ended.
-func (g *gate) await() {
+// closeAndWait refuses all new work, and returns when the running work has ended.
+func (g *workGroup) closeAndWait() {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()

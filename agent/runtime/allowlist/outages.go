@@ -28,38 +28,40 @@ var outages = []task.HostRefusal{
 
 func (r Refusal) isOutage() bool { return slices.Contains(outages, r.Reason) }
 
-// beginTry records that a DNS lookup or a dial for host has started. ifSilent is the failure reason to report if no
-// response arrives. The caller must pass the result of the lookup or dial to the returned function, which records any
-// failure.
-func (p *policy) beginTry(host string, ifSilent task.HostRefusal) (end func(error)) {
-	try := &Refusal{host, ifSilent, time.Now().Add(overdueAfter).UTC()}
+// trackPending registers the start of a DNS lookup or a dial for host. The caller must pass the result to end. If the
+// result is a failure, end adds the host to the task's refused hosts.
+//
+// After overdueAfter without a result, the host is reported with overdueReason. That report stays if the lookup or dial
+// is then cancelled.
+func (p *policy) trackPending(host string, overdueReason task.HostRefusal) (end func(error)) {
+	provisional := &Refusal{host, overdueReason, time.Now().Add(overdueAfter).UTC()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tries[try] = true
+	p.pending[provisional] = true
 	return func(err error) {
 		switch {
 		case err == nil, errors.As(err, new(refusedError)):
 		case !errors.Is(err, context.Canceled):
 			_ = p.refuse(host, outageOf(err))
-		case time.Now().After(try.LastAt):
-			_ = p.refuse(host, ifSilent)
+		case time.Now().After(provisional.LastAt):
+			_ = p.refuse(host, overdueReason)
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		delete(p.tries, try)
+		delete(p.pending, provisional)
 	}
 }
 
-// unreached returns the hosts that the task has failed to reach, with the most recent failure last. The result includes
-// the hosts whose lookup or dial is still running after more than overdueAfter.
-func (p *policy) unreached() []Refusal {
+// refusedHosts returns the hosts that were refused or could not be reached, with the most recent one last. It includes
+// the hosts whose lookup or dial has been running for more than overdueAfter.
+func (p *policy) refusedHosts() []Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all := slices.Clone(p.refused)
 	now := time.Now()
-	for try := range p.tries {
-		if now.After(try.LastAt) {
-			all = append(all, *try)
+	for provisional := range p.pending {
+		if now.After(provisional.LastAt) {
+			all = append(all, *provisional)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Refusal) int { return a.LastAt.Compare(b.LastAt) })

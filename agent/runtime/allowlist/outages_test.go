@@ -64,12 +64,12 @@ func TestASilentHostIsRecordedIfItsProgramEndsFirst(t *testing.T) {
 func TestASlowHostIsReportedOnlyUntilItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPolicy(State{}, nil)
-		p.beginTry("abandoned.test", task.HostTimedOut)(context.Canceled)
-		end, early := p.beginTry("slow.test", task.HostTimedOut), p.unreached()
+		p.trackPending("abandoned.test", task.HostTimedOut)(context.Canceled)
+		end, early := p.trackPending("slow.test", task.HostTimedOut), p.refusedHosts()
 		time.Sleep(time.Second)
-		late := p.unreached()
-		if end(nil); len(early) != 0 || len(late) != 1 || len(p.unreached()) != 0 {
-			t.Errorf("got %v, then %v, and at last %v", early, late, p.unreached())
+		late := p.refusedHosts()
+		if end(nil); len(early) != 0 || len(late) != 1 || len(p.refusedHosts()) != 0 {
+			t.Errorf("got %v, then %v, and at last %v", early, late, p.refusedHosts())
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestDeadLinksDoNotHideARefusal(t *testing.T) {
 	for i := range 100 {
 		_ = p.refuse(fmt.Sprint("h", i), task.HostNotFound)
 	}
-	if got := p.unreached(); len(got) != 32 || got[0].Host != "first" || got[31].Host != "h99" {
+	if got := p.refusedHosts(); len(got) != 32 || got[0].Host != "first" || got[31].Host != "h99" {
 		t.Errorf("got %v", got)
 	}
 }

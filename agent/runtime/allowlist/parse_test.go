@@ -133,7 +133,7 @@ func FuzzQuery(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, query []byte) {
-		z := &zone{}
+		z := &fakeResolver{}
 		p := NewService(Config{Resolver: z, Permits: testGuard.Permits}).Serve(nil, "team", State{Allowed: []string{"good.test"}}, nil)
 		defer p.Close()
 		answer := p.nameServer.respond(t.Context(), query, maxDatagram)

@@ -63,8 +63,8 @@ func (t target) String() string {
 // safe for concurrent use.
 type policy struct {
 	metrics *metrics.Metrics
-	// unsaved is signalled when an entry is added to the field refused, so that the proxy saves its state. The channel
-	// has a buffer, so the sender never waits.
+	// unsaved tells Proxy.saveRefusals that p.refused has a new entry. The channel has a buffer, so the sender never
+	// waits.
 	unsaved chan struct{}
 
 	mu      sync.Mutex
@@ -72,10 +72,9 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// The field tries holds one provisional Refusal for each DNS lookup or dial in progress. The Refusal's LastAt is a
-	// deadline: the start of the lookup or dial, plus overdueAfter. If that deadline passes without a result, the host
-	// is reported as unreachable.
-	tries map[*Refusal]bool
+	// pending holds a provisional Refusal for each DNS lookup or dial in progress. The Refusal is reported only after
+	// its LastAt, which is the start of the lookup or dial plus overdueAfter.
+	pending map[*Refusal]bool
 }
 
 func newPolicy(s State, m *metrics.Metrics) *policy {
@@ -85,7 +84,7 @@ func newPolicy(s State, m *metrics.Metrics) *policy {
 		version: s.Version,
 		list:    hostlist.Stored(s.Allowed),
 		open:    map[*upstream]bool{},
-		tries:   map[*Refusal]bool{},
+		pending: map[*Refusal]bool{},
 		refused: slices.Clone(s.Refused),
 	}
 }
@@ -144,7 +143,8 @@ func (p *policy) forget(u *upstream) {
 	delete(p.open, u)
 }
 
-// refuse records that host was refused or could not be reached, and returns an error for the task's program.
+// refuse adds host to the task's refused hosts, and returns an error for the task's program. It is also used for an
+// allowed host that could not be reached.
 func (p *policy) refuse(host string, reason task.HostRefusal) error {
 	if p.metrics != nil {
 		labels := []metrics.Label{{Name: "reason", Value: string(reason)}}
@@ -173,8 +173,8 @@ func withRefusal(all []Refusal, r Refusal) []Refusal {
 	return append(all, r)
 }
 
-// refusedError is the error for a refused connection or request. The refusal has already been recorded in the policy.
-// The error's text is shown to the task's program.
+// refusedError is the error for a refused connection or request. Its text is shown to the task's program. It comes from
+// policy.refuse, so the host is already among the task's refused hosts.
 type refusedError struct {
 	host   string
 	reason task.HostRefusal

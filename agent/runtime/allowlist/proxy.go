@@ -19,11 +19,11 @@ import (
 const (
 	// drainTimeout is how long the proxy keeps sending a program's last data after the program has ended.
 	drainTimeout = 2 * time.Second
-	// sendCheck is how often the proxy checks whether the program's connection has been closed. Without this check, the
-	// proxy would not notice the close while it is blocked writing to a host that does not read.
-	sendCheck = hostReadTimeout / 2
-	// savePause is the minimum time between two writes of the list of refused hosts to the disk.
-	savePause = time.Second
+	// closeCheckInterval is how often the proxy checks whether the program's connection has been closed. The proxy
+	// would otherwise miss the close while it is blocked writing to a host that does not read.
+	closeCheckInterval = flushTimeoutAfterClose / 2
+	// minSaveInterval is the minimum time between two writes of the list of refused hosts to the disk.
+	minSaveInterval = time.Second
 )
 
 var errNoAuthority = errors.New("the task has no certificate authority")
@@ -41,8 +41,8 @@ type Proxy struct {
 
 	stop    context.CancelFunc
 	running sync.WaitGroup // running counts all goroutines of the proxy.
-	// Drain waits on sending. It counts the goroutine that accepts connections, and each connection that may still have
-	// data to send to its host.
+	// sending counts the goroutine that accepts connections, and each connection that may still have data to send to
+	// its host. Drain waits until the count is zero.
 	sending sync.WaitGroup
 
 	saving sync.Mutex
@@ -50,13 +50,15 @@ type Proxy struct {
 	save func(State) error
 }
 
-// Serve starts the proxy for one attempt. The caller must close the proxy. The proxy calls save to store its state, so
-// that the state survives a restart of the agent. sockets may be nil, as on a node that gives tasks no network access.
-// The proxy then handles no traffic, but still keeps the task's allowlist.
+// Serve starts the proxy for one attempt. The caller must close the proxy. The proxy calls save with the state that
+// must survive a restart of the agent.
+//
+// If sockets is nil, as on a node that gives tasks no network access, the proxy handles no traffic and only keeps the
+// task's allowlist.
 func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(State) error) *Proxy {
 	ctx, stop := context.WithCancel(context.Background())
 	policy := newPolicy(state, s.cfg.Metrics)
-	names := newNames(&s.cfg, policy)
+	dnsCache := newDNSCache(&s.cfg, policy)
 	p := &Proxy{
 		sockets:     sockets,
 		policy:      policy,
@@ -66,18 +68,18 @@ func (s *Service) Serve(sockets *Sockets, owner string, state State, save func(S
 		dialer: &dialer{
 			service:       s,
 			owner:         owner,
-			steps:         rate.NewLimiter(stepRate, maxConnections),
-			responseSteps: rate.NewLimiter(5*stepRate, stepRate),
+			steps:         rate.NewLimiter(parseStepRate, maxConnections),
+			responseSteps: rate.NewLimiter(5*parseStepRate, parseStepRate),
 			handshakes:    rate.NewLimiter(handshakeRate, handshakeBurst),
 			policy:        policy,
-			names:         names,
+			dnsCache:      dnsCache,
 			largeBuffers:  share{pool: s.pools.largeBuffers, owner: owner},
 		},
 		nameServer: &nameServer{
-			names:   names,
-			policy:  policy,
-			lookups: share{pool: s.pools.lookups, owner: owner},
-			limiter: rate.NewLimiter(queryRate, 2*maxConnections),
+			dnsCache: dnsCache,
+			policy:   policy,
+			lookups:  share{pool: s.pools.lookups, owner: owner},
+			limiter:  rate.NewLimiter(queryRate, 2*maxConnections),
 		},
 	}
 	if state.AddsHeaders {
@@ -105,7 +107,7 @@ func (p *Proxy) accept(ctx context.Context) {
 	l := p.sockets.connections
 	limiter := rate.NewLimiter(connectionRate, maxConnections)
 	for draining := false; (!draining || queued(l) > 0) && limiter.Wait(ctx) == nil; {
-		inner, err := l.AcceptTCP()
+		programConn, err := l.AcceptTCP()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			draining = l.SetDeadline(time.Time{}) == nil
 		}
@@ -113,30 +115,30 @@ func (p *Proxy) accept(ctx context.Context) {
 			// Accept is retried after any error, because the agent may be out of file descriptors only briefly.
 			continue
 		}
-		to := inner.LocalAddr().(*net.TCPAddr).AddrPort()
+		to := programConn.LocalAddr().(*net.TCPAddr).AddrPort()
 		to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
 		if !p.connections.take() {
-			_ = p.policy.refuse(target{p.dialer.names.nameOf(to), to}.String(), task.HostTooManyConnections)
-			inner.Close()
+			_ = p.policy.refuse(target{p.dialer.dnsCache.nameOf(to), to}.String(), task.HostTooManyConnections)
+			programConn.Close()
 			continue
 		}
 		p.sending.Add(1)
 		p.running.Go(func() {
 			defer p.connections.release()
-			p.serve(ctx, inner, to)
+			p.serve(ctx, programConn, to)
 		})
 	}
 }
 
-// serve handles a connection that the task's program has made, and returns when the connection has ended. The argument
-// `to` is the address that the program has dialed.
-func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort) {
+// serve handles a connection that the task's program has made to the given address. It returns when the connection has
+// ended.
+func (p *Proxy) serve(ctx context.Context, programConn *net.TCPConn, to netip.AddrPort) {
 	sent := sync.OnceFunc(p.sending.Done)
 	defer sent()
-	defer inner.Close()
-	defer context.AfterFunc(ctx, func() { inner.Close() })()
-	if to == listenAt {
-		p.nameServer.serveStream(ctx, inner)
+	defer programConn.Close()
+	defer context.AfterFunc(ctx, func() { programConn.Close() })()
+	if to == listenAddr {
+		p.nameServer.serveStream(ctx, programConn)
 		return
 	}
 	ctx, giveUp := context.WithCancel(ctx)
@@ -145,17 +147,17 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 		dialer:      p.dialer,
 		connections: &p.connections,
 		headers:     p.headers,
-		inner:       &side{TCPConn: inner, web: hostlist.IsWebPort(to.Port())},
+		programConn: &side{TCPConn: programConn, isWebPort: hostlist.IsWebPort(to.Port())},
 		to:          to,
-		spend:       func(steps int) error { return p.dialer.spend(ctx, steps) },
+		throttle:    func(steps int) error { return p.dialer.throttle(ctx, steps) },
 	}
-	unwatch := watch(sendCheck, c.inner.isClosed, giveUp)
+	unwatch := watch(closeCheckInterval, c.programConn.isClosed, giveUp)
 	err := c.send(ctx)
 	unwatch()
-	if c.host != nil {
-		c.host.endSending(err)
+	if c.upstream != nil {
+		c.upstream.endSending(err)
 		sent()
-		c.host.finish(err)
+		c.upstream.finish(err)
 	}
 }
 
@@ -164,7 +166,7 @@ func (p *Proxy) serve(ctx context.Context, inner *net.TCPConn, to netip.AddrPort
 func (p *Proxy) saveRefusals(ctx context.Context) {
 	for wait.Signal(ctx, p.policy.unsaved) == nil {
 		_ = p.saveState()
-		_ = wait.Sleep(ctx, savePause)
+		_ = wait.Sleep(ctx, minSaveInterval)
 	}
 	if len(p.policy.unsaved) > 0 {
 		_ = p.saveState()
@@ -204,8 +206,8 @@ func (p *Proxy) SetHeaders(h *task.Headers) error {
 	return p.saveState()
 }
 
-// Trust returns the certificates that the task's programs must trust, as PEM. authority is the certificate of the
-// task's own CA, which the proxy uses to intercept HTTPS requests and add headers to them. roots are the node's root
+// Trust returns the certificates that the task's programs must trust, as PEM. The result authority is the certificate
+// of the task's own CA, with which the proxy intercepts HTTPS connections. The result roots holds the node's root
 // certificates. Trust fails until SetHeaders has supplied the CA's key.
 func (p *Proxy) Trust() (authority, roots []byte, _ error) {
 	if p.headers == nil {
@@ -227,7 +229,7 @@ func (p *Proxy) Hosts() (version uint64, allowed []string) {
 
 // RefusedHosts returns the hosts that were refused or could not be reached, with the most recent one last.
 func (p *Proxy) RefusedHosts() (hosts []task.RefusedHost) {
-	for _, r := range p.policy.unreached() {
+	for _, r := range p.policy.refusedHosts() {
 		hosts = append(hosts, task.RefusedHost(r))
 	}
 	return hosts

@@ -309,7 +309,7 @@ func TestAnOwnerCannotUseUpThePortsForAHost(t *testing.T) {
 func TestEachLookupGoesOnToTheNextNameServer(t *testing.T) {
 	alive := must(net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 	at := netip.MustParseAddrPort(alive.LocalAddr().String())
-	p := NewService(Config{Resolver: &zone{}}).Serve(nil, "team", State{Allowed: []string{"*"}}, nil)
+	p := NewService(Config{Resolver: &fakeResolver{}}).Serve(nil, "team", State{Allowed: []string{"*"}}, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	var server, lookups sync.WaitGroup
 	server.Go(func() { p.nameServer.serveDatagrams(ctx, alive) })

@@ -35,14 +35,14 @@ type request struct {
 
 // lineReader reads the lines of a connection's requests or responses.
 type lineReader struct {
-	r     *bufio.Reader
-	spend spender
+	r        *bufio.Reader
+	throttle throttleFunc
 	// used counts the bytes of the lines read so far for the current header section or chunk. Its limit is maxHead.
 	used int
 }
 
-func newLineReader(r io.Reader, spend spender) *lineReader {
-	return &lineReader{r: bufio.NewReader(r), spend: spend}
+func newLineReader(r io.Reader, throttle throttleFunc) *lineReader {
+	return &lineReader{r: bufio.NewReader(r), throttle: throttle}
 }
 
 // next returns the next line without its line ending. It returns io.ErrUnexpectedEOF if the stream ends first.
@@ -50,7 +50,7 @@ func (l *lineReader) next() (string, error) {
 	var line []byte
 	for {
 		part, err := l.r.ReadSlice('\n')
-		if err := l.spend(1 + len(part)>>10); err != nil {
+		if err := l.throttle(1 + len(part)>>10); err != nil {
 			return "", err
 		}
 		line = append(line, part...)
@@ -68,9 +68,9 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to the empty line that ends them. It returns the lines to forward, and a map of
-// the headers Host, Content-Length, Transfer-Encoding and Upgrade, if present. The map's keys and values are in lower
-// case.
+// fields reads headers or trailers up to the empty line that ends them. It returns the lines to forward as text. The
+// map values has the headers Host, Content-Length, Transfer-Encoding and Upgrade, if present, with names and values in
+// lower case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {

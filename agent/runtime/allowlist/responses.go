@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// errLastResponse means that a program's connection to the agent's HTTP proxy cannot be reused for another host. The
-// proxy forwards the rest of the data from the host that it is connected to, and then closes the program's connection.
+// errCannotSwitchHost means that a program's plain HTTP connection cannot be reused for another host. The proxy
+// forwards the rest of the current host's data, and then closes the program's connection.
 //
 // Normally a program may send requests for several hosts over one connection. Switching hosts is unsafe if, for
 // example, the proxy can't tell where a response ends. The program might then mistake the second host's response for
 // more data from the first host.
-var errLastResponse = errors.New("the host has not sent one whole response for each request")
+var errCannotSwitchHost = errors.New("the host has not sent one whole response for each request")
 
 // responseBuffer is the size in bytes of the buffer for parsing responses. If a body or chunk is longer, the kernel
 // copies the remainder directly from socket to socket.
@@ -32,15 +32,15 @@ type responseCopier struct {
 	err    error  // err is the first error of a read or a write.
 }
 
-func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, spend spender) *responseCopier {
+func newResponseCopier(to io.Writer, from io.Reader, copyN func(int64) error, throttle throttleFunc) *responseCopier {
 	c := &responseCopier{from: from, to: to, copyN: copyN}
-	c.lines = &lineReader{r: bufio.NewReaderSize(c, responseBuffer), spend: spend}
+	c.lines = &lineReader{r: bufio.NewReaderSize(c, responseBuffer), throttle: throttle}
 	return c
 }
 
-// Read supplies c.lines, the response parser, with more data from the host. Reading from the host may block, so Read
-// first forwards all earlier bytes to the program. None of those bytes is forwarded unparsed, because the parser calls
-// Read only when it has consumed them all.
+// Read supplies the parser, c.lines, with more data from the host. It first forwards all earlier bytes to the program,
+// because reading from the host may block. Those bytes have all been parsed, because the parser calls Read only when
+// its buffer is used up.
 func (c *responseCopier) Read(p []byte) (n int, _ error) {
 	if c.flush(0) == nil {
 		n, c.err = c.from.Read(p)
@@ -79,7 +79,7 @@ func (c *responseCopier) copyResponse(toHEAD bool) error {
 	case coding == "chunked":
 		err = c.copyChunks()
 	default:
-		err = errLastResponse
+		err = errCannotSwitchHost
 	}
 	if err != nil {
 		return err
@@ -87,18 +87,18 @@ func (c *responseCopier) copyResponse(toHEAD bool) error {
 	return c.flush(c.lines.r.Buffered())
 }
 
-// readHead reads the status line and the headers of a response. It returns errLastResponse if the connection will end
-// or change its protocol after this response.
+// readHead reads the status line and the headers of a response. It returns errCannotSwitchHost if the connection will
+// end or change its protocol after this response.
 func (c *responseCopier) readHead() (status int, values map[string]string, _ error) {
 	c.lines.used = 0
 	first, err := c.lines.next()
 	words := strings.Fields(first)
 	if err != nil || len(words) < 2 || words[0] != "HTTP/1.1" && words[0] != "HTTP/1.0" {
-		return 0, nil, errLastResponse
+		return 0, nil, errCannotSwitchHost
 	}
 	status, err = strconv.Atoi(words[1])
 	if err != nil || status == 101 {
-		return 0, nil, errLastResponse
+		return 0, nil, errCannotSwitchHost
 	}
 	text, values, err := c.lines.fields()
 	_, connection, _ := strings.Cut("\n"+strings.ToLower(string(text)), "\nconnection:")
@@ -106,7 +106,7 @@ func (c *responseCopier) readHead() (status int, values map[string]string, _ err
 	endsAfterHTTP10 := words[0] == "HTTP/1.0" &&
 		(!strings.Contains(connection, "keep-alive") || values["transfer-encoding"] != "")
 	if strings.Contains(connection, "close") || endsAfterHTTP10 {
-		err = errLastResponse
+		err = errCannotSwitchHost
 	}
 	return status, values, err
 }
@@ -128,7 +128,7 @@ func (c *responseCopier) copyChunks() error {
 			return err
 		}
 		if rest, err := c.lines.next(); err != nil || rest != "" {
-			return errLastResponse
+			return errCannotSwitchHost
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (c *responseCopier) copyChunks() error {
 func (c *responseCopier) copyData(digits string, base int) (length uint64, err error) {
 	length, err = strconv.ParseUint(digits, base, 63)
 	if err != nil {
-		return 0, errLastResponse
+		return 0, errCannotSwitchHost
 	}
 	if length <= responseBuffer {
 		_, err = c.lines.r.Discard(int(length))

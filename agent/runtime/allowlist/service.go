@@ -38,25 +38,25 @@ func NewResolver(servers []netip.AddrPort) Resolver {
 		return net.DefaultResolver
 	}
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		var try uint64
-		if tries, ok := ctx.Value(triesKey{}).(*atomic.Uint64); ok {
-			// Each new UDP connection goes to the next name server. A TCP connection goes to the same server as before,
-			// because it repeats a query whose response was too long for UDP.
+		var index uint64
+		if dials, ok := ctx.Value(dialCountKey{}).(*atomic.Uint64); ok {
+			// Each UDP dial goes to the next name server. A TCP dial goes to the server of the last UDP dial, because
+			// it repeats a query whose response was too long for UDP.
 			if network == "udp" {
-				tries.Add(1)
+				dials.Add(1)
 			}
-			try = tries.Load() - 1
+			index = dials.Load() - 1
 		}
-		return new(net.Dialer).DialContext(ctx, network, servers[try%uint64(len(servers))].String())
+		return new(net.Dialer).DialContext(ctx, network, servers[index%uint64(len(servers))].String())
 	}}
 }
 
-type triesKey struct{}
+type dialCountKey struct{}
 
-// lookupContext returns the context for one DNS lookup. The context carries a retry counter, with which the resolver
-// from NewResolver sends each retry to the next name server.
+// lookupContext returns the context for one DNS lookup. The context counts the lookup's UDP dials, so that the resolver
+// from NewResolver can send each retry to the next name server.
 func lookupContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithValue(ctx, triesKey{}, new(atomic.Uint64)), lookupTimeout)
+	return context.WithTimeout(context.WithValue(ctx, dialCountKey{}, new(atomic.Uint64)), lookupTimeout)
 }
 
 // Config holds what a Service needs.
@@ -92,16 +92,15 @@ func NewService(cfg Config) *Service {
 // task's secret headers.
 func (s *Service) roots() *x509.CertPool {
 	if s.cfg.Roots == nil {
-		// This node is configured not to add secret headers to tasks' requests. But a task that started before the
-		// agent was restarted may still have rules for adding them. The agent sends the headers only to a verified
-		// server, and with an empty pool no server passes verification.
+		// This node is configured not to add secret headers, but a task that started before the agent's last restart
+		// may still ask for them. No server passes verification against an empty pool, so no secret is sent.
 		return x509.NewCertPool()
 	}
 	return s.cfg.Roots.Pool()
 }
 
-// dialTCP connects to an address. It avoids d.DialTCP, because that method binds the socket to a source port before it
-// connects. The kernel could then not use the same source port for connections to other hosts.
+// dialTCP connects to an address. It avoids d.DialTCP, which binds the socket to a source port before it connects. The
+// kernel cannot share a bound port with connections to other hosts.
 func dialTCP(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
 	conn, err := d.DialContext(ctx, "tcp4", to.String())
 	tcp, _ := conn.(*net.TCPConn)

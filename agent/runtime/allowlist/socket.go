@@ -22,8 +22,8 @@ const (
 )
 
 func control(raw syscall.RawConn, do func(fd int) error) (err error) {
-	outer := raw.Control(func(fd uintptr) { err = do(int(fd)) })
-	return errors.Join(outer, err)
+	controlErr := raw.Control(func(fd uintptr) { err = do(int(fd)) })
+	return errors.Join(controlErr, err)
 }
 
 func onSocket(c syscall.Conn, do func(fd int) error) error {
@@ -77,16 +77,16 @@ func infoOf(c syscall.Conn) (info *unix.TCPInfo) {
 // to the remote server. Only one goroutine at a time may read from it.
 type side struct {
 	*net.TCPConn
-	web bool // web is true if the connection is for a web port (80 or 443).
-	// read counts the bytes read so far. wasCutOff needs the count to tell a reset from a normal close.
-	read uint64
+	isWebPort bool // isWebPort is true if the destination port is 80 or 443.
+	// bytesRead lets wasReset tell a reset from a normal close.
+	bytesRead uint64
 }
 
 // Read implements io.Reader.
 func (s *side) Read(p []byte) (int, error) {
 	n, err := s.TCPConn.Read(p)
-	s.read += uint64(n)
-	if err == io.EOF && s.wasCutOff() {
+	s.bytesRead += uint64(n)
+	if err == io.EOF && s.wasReset() {
 		err = unix.ECONNRESET
 	}
 	return n, err
@@ -95,12 +95,12 @@ func (s *side) Read(p []byte) (int, error) {
 // WriteTo implements io.WriterTo. On ports 80 and 443, it uses splice to copy data to a *net.TCPConn inside the kernel.
 // On other ports it avoids splice, because splice hangs forever on TCP urgent data, which FTP, telnet and Oracle send.
 func (s *side) WriteTo(w io.Writer) (int64, error) {
-	if !s.web {
+	if !s.isWebPort {
 		return io.Copy(w, struct{ io.Reader }{s})
 	}
 	n, err := io.Copy(w, s.TCPConn)
-	s.read += uint64(n)
-	if err == nil && s.wasCutOff() {
+	s.bytesRead += uint64(n)
+	if err == nil && s.wasReset() {
 		err = unix.ECONNRESET
 	}
 	return n, err
@@ -110,32 +110,33 @@ func (s *side) WriteTo(w io.Writer) (int64, error) {
 // protocols on other ports may send TCP urgent data, on which splice hangs forever.
 func (s *side) copyN(to *net.TCPConn, length int64) error {
 	n, err := io.CopyN(to, s.TCPConn, length)
-	s.read += uint64(n)
+	s.bytesRead += uint64(n)
 	return err
 }
 
-// wasCutOff is called after a read has returned EOF, and reports whether the connection was in fact reset. The kernel
-// returns the error for a reset only once. If a write has already got that error, a read gets EOF instead.
+// wasReset reports whether an EOF that a read has just returned was in fact a reset. The kernel returns the error for a
+// reset only once. If a write has already got that error, a read gets EOF instead.
 //
-// The kernel counts the FIN of a normal close as one received byte. After a normal close, the kernel's count is
-// therefore greater than the number of bytes read.
-func (s *side) wasCutOff() bool {
+// The kernel counts the FIN of a normal close as one received byte, so Bytes_received > s.bytesRead after a normal
+// close.
+func (s *side) wasReset() bool {
 	info := infoOf(s)
-	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.read
+	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.bytesRead
 }
 
 // isClosed reports whether the connection was reset, or has ended in both directions.
 func (s *side) isClosed() bool { return infoOf(s).State == unix.BPF_TCP_CLOSE }
 
-// hasGivenUp reports whether the peer no longer wants the connection, because the peer has reset it or closed its end.
-// On ports 80 and 443 every close counts, because a web client keeps its connection open while it waits for a response.
-// On other ports, a peer may send data, close at once, and still expect the proxy to deliver that data. There, a close
-// counts only if the peer has sent no data.
-func (s *side) hasGivenUp() bool {
+// peerHasGivenUp reports whether the peer no longer wants the connection. That is true in these cases:
+//   - The connection was reset, or has ended in both directions.
+//   - On port 80 or 443, the peer has closed its end. A web client does not close while it waits for a response.
+//   - On another port, the peer has closed its end without sending any data. A peer that sends data and closes at once
+//     still expects the proxy to deliver the data.
+func (s *side) peerHasGivenUp() bool {
 	info := infoOf(s)
 	peerHasClosed := info.State == unix.BPF_TCP_CLOSE_WAIT
 	sentNothing := info.Bytes_received <= 1 // The kernel counts the FIN as one byte.
-	return info.State == unix.BPF_TCP_CLOSE || peerHasClosed && (s.web || sentNothing)
+	return info.State == unix.BPF_TCP_CLOSE || peerHasClosed && (s.isWebPort || sentNothing)
 }
 
 // awaitClosed blocks until the connection has been reset, or has ended in both directions.
@@ -146,10 +147,10 @@ func (s *side) awaitClosed() {
 	}
 }
 
-// flush waits until the peer has acknowledged all written data. It is used before a reset, which would discard the
-// unacknowledged data. flush returns early when the connection is closed or the time limit has passed. A limit of 0
-// means no limit. flush has to poll, because Go's network poller has no event for an acknowledgement.
-func (s *side) flush(limit time.Duration) {
+// awaitAcked waits until the peer has acknowledged all written data. Call it before a reset, which would discard the
+// unacknowledged data. It returns early when the connection is closed or the time limit has passed. A limit of 0 means
+// no limit. It has to poll, because Go's network poller has no event for an acknowledgement.
+func (s *side) awaitAcked(limit time.Duration) {
 	pauses := wait.Backoff{First: time.Millisecond, Longest: 250 * time.Millisecond}
 	for began := time.Now(); limit == 0 || time.Since(began) < limit; time.Sleep(pauses.Next()) {
 		if info := infoOf(s); info.State == unix.BPF_TCP_CLOSE || info.Unacked+info.Notsent_bytes == 0 {
@@ -158,19 +159,18 @@ func (s *side) flush(limit time.Duration) {
 	}
 }
 
-// watch polls the function gone in the background, once per interval. After gone has returned true, watch waits one
-// more interval, so that a transfer in progress can finish. It then calls giveUp. The returned function stops the
-// polling.
+// watch polls condition in the background, once per interval. When condition returns true, watch waits one more
+// interval, so that a transfer in progress can finish, and then calls action. The returned function stops the polling.
 //
 // Polling is needed because a proxied connection has two sockets. A goroutine that is blocked on one socket does not
 // notice what happens to the other.
-func watch(interval time.Duration, gone func() bool, giveUp func()) (stop func()) {
+func watch(interval time.Duration, condition func() bool, action func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		for was := false; wait.Sleep(ctx, interval) == nil; was = gone() {
+		for was := false; wait.Sleep(ctx, interval) == nil; was = condition() {
 			if was {
-				giveUp()
+				action()
 				return
 			}
 		}

@@ -8,29 +8,28 @@ import (
 )
 
 const (
-	// hostReadTimeout applies after a task's program has closed its connection to a remote host. It is how long the
-	// host may take to read the data that the program has already sent. The other direction has no limit: after the
-	// host has closed, the program may read as slowly as it likes.
-	hostReadTimeout = 2 * time.Minute
-	// shortTimeout applies after a task's program has reset its connection to a remote host. It is how long the host
-	// may take to read the data that the program has already sent. It is also how long upstream.retire waits for more
-	// data from a host when it can't tell where the host's response ends.
+	// flushTimeoutAfterClose is how long a host may take to read a program's remaining data after the program has
+	// closed its connection. The other direction has no limit: after the host has closed, the program may read as
+	// slowly as it likes.
+	flushTimeoutAfterClose = 2 * time.Minute
+	// shortTimeout limits the waits on a connection that cannot end normally:
+	//   - After a program has reset its connection, the host has this long to read the program's remaining data.
+	//   - If the end of a response is unknown, closeForSwitch waits this long for more data from the host.
 	shortTimeout = 5 * time.Second
-	// maxDiscarded applies when the proxy can no longer forward a program's data to the remote host. The proxy reads
-	// and discards up to this many bytes, and only then resets the program's connection. It delays the reset because
-	// the program may still be reading the host's last data.
+	// maxDiscarded is how many bytes the proxy reads and discards from a program whose data it can no longer forward.
+	// The proxy then resets the program's connection. It does not reset at once, because the program may still be
+	// reading the host's last data.
 	maxDiscarded = 1 << 20
 )
 
-// upstream is a connection that the proxy has opened to a remote host on behalf of a task's program. It copies the
-// host's data to the program, in its own goroutine. It does not copy the program's data to the host: the code that
-// opened the upstream must do that.
+// upstream is a connection that the proxy has opened to a remote host on behalf of a task's program. A goroutine of the
+// upstream copies the host's data to the program. The code that opened the upstream must copy the other direction.
 type upstream struct {
-	dialer *dialer
-	target target
-	inner  *side // inner is the connection to the program.
-	outer  *side // outer is the connection to the host.
-	// largeBuffer is true if outer has a large receive buffer. Each task may have only a limited number of those.
+	dialer      *dialer
+	target      target
+	programConn *side
+	hostConn    *side
+	// largeBuffer is true if hostConn has a large receive buffer, which takes one of the task's maxLargeBuffers slots.
 	largeBuffer bool
 	unwatch     func() bool
 	// pipeline pairs HTTP requests with their responses. It is nil unless the proxy parses this connection as HTTP.
@@ -43,14 +42,14 @@ type upstream struct {
 func (u *upstream) startReceiving() { u.receiving.Go(func() { u.receiveRest(nil) }) }
 
 // startResponses starts a goroutine that copies the host's HTTP responses to the program. If the program later sends a
-// request for another host on the same connection, the copying stops after the outstanding responses. first holds the
-// bytes that the caller has already read from the host.
-func (u *upstream) startResponses(first []byte) {
-	from := io.MultiReader(bytes.NewReader(first), u.outer)
-	copyN := func(length int64) error { return u.outer.copyN(u.inner.TCPConn, length) }
-	c := newResponseCopier(u.inner, from, copyN, u.dialer.spendOnResponse)
+// request for another host on the same connection, the copying stops after the outstanding responses. alreadyRead holds
+// the bytes that the caller has read from the host.
+func (u *upstream) startResponses(alreadyRead []byte) {
+	from := io.MultiReader(bytes.NewReader(alreadyRead), u.hostConn)
+	copyN := func(length int64) error { return u.hostConn.copyN(u.programConn.TCPConn, length) }
+	c := newResponseCopier(u.programConn, from, copyN, u.dialer.chargeResponseSteps)
 	u.receiving.Go(func() {
-		if u.pipeline.follow(c) == bound {
+		if u.pipeline.copyResponses(c) == pinned {
 			u.receiveRest(c.flush(0))
 		}
 	})
@@ -61,17 +60,17 @@ func (u *upstream) startResponses(first []byte) {
 func (u *upstream) receiveRest(err error) {
 	if err == nil || err == io.EOF {
 		// A connection reset can look like an EOF. WriteTo can tell the two apart, so it is called even after an EOF.
-		_, err = u.outer.WriteTo(u.inner.TCPConn)
+		_, err = u.hostConn.WriteTo(u.programConn.TCPConn)
 	}
 	switch {
 	case err == nil:
 		// The host has finished sending. If CloseWrite fails, the connection to the program is broken. The goroutine
 		// that reads from the program notices that too, so the error is ignored here.
-		_ = u.inner.CloseWrite()
-	case !u.inner.isClosed():
-		// Copying from the host has failed, so both connections are reset. If the program's connection is already
-		// closed, this case is skipped: a reset could discard the program's last data before the host gets it.
-		u.inner.flush(0)
+		_ = u.programConn.CloseWrite()
+	case !u.programConn.isClosed():
+		// Copying from the host has failed, so both connections are reset. There is no reset if the program's
+		// connection is already closed, because a reset could discard the program's last data before the host gets it.
+		u.programConn.awaitAcked(0)
 		u.reset()
 	}
 }
@@ -83,15 +82,15 @@ func (u *upstream) endSending(err error) {
 		// The program has sent all its data, which should reach the host even if the task ends now. The socket is
 		// therefore set to close normally, without a reset. Errors are ignored, because the goroutine that reads from
 		// the host reports them.
-		_ = u.outer.SetLinger(-1)
-		_ = u.outer.CloseWrite()
-		if infoOf(u.outer).Notsent_bytes > 0 {
+		_ = u.hostConn.SetLinger(-1)
+		_ = u.hostConn.CloseWrite()
+		if infoOf(u.hostConn).Notsent_bytes > 0 {
 			// Wait until the queued data has been sent. If the socket were closed first, any byte arriving from the
 			// host would make the kernel discard that data.
-			u.outer.flush(drainTimeout)
+			u.hostConn.awaitAcked(drainTimeout)
 		}
-	} else if !u.outer.isClosed() {
-		u.outer.flush(shortTimeout)
+	} else if !u.hostConn.isClosed() {
+		u.hostConn.awaitAcked(shortTimeout)
 		u.reset()
 	}
 }
@@ -103,19 +102,19 @@ func (u *upstream) finish(sendErr error) {
 	if sendErr == nil {
 		// Wait until the connection to the program has ended. The program may close its socket while the host stays
 		// silent. TCP keep-alives detect that case, so the wait does not hang.
-		u.inner.awaitClosed()
-		u.outer.flush(hostReadTimeout)
+		u.programConn.awaitClosed()
+		u.hostConn.awaitAcked(flushTimeoutAfterClose)
 	} else {
 		// The program's data can no longer be forwarded. It is still read and discarded, because a program may have to
 		// send something (such as HTTP/2 acknowledgements) in order to finish a download. After maxDiscarded bytes the
 		// connection is reset, so that a program that only writes gets an error.
 		discarding.Go(func() {
-			if _, err := io.CopyN(io.Discard, u.inner, maxDiscarded); err == nil {
+			if _, err := io.CopyN(io.Discard, u.programConn, maxDiscarded); err == nil {
 				u.reset()
 			}
 		})
 		u.receiving.Wait()
-		u.inner.flush(0)
+		u.programConn.awaitAcked(0)
 	}
 	u.reset()
 	discarding.Wait()
@@ -123,49 +122,51 @@ func (u *upstream) finish(sendErr error) {
 	u.close()
 }
 
-// retire closes the connection to the current host, so that the program's next HTTP request can go to another host. It
-// first waits until the program has received all outstanding responses. retire returns an error if the program's
+// closeForSwitch closes the connection to the current host, so that the program's next HTTP request can go to another
+// host. It first waits until the program has received all outstanding responses. It returns an error if the program's
 // connection cannot be used for further requests. The program may then retry them on a new connection.
-func (u *upstream) retire() error {
+func (u *upstream) closeForSwitch() error {
 	defer u.close()
-	if u.pipeline.leave() == left {
-		_ = u.outer.SetLinger(-1)
-		_ = u.outer.Close()
+	if u.pipeline.requestSwitch() == canSwitch {
+		_ = u.hostConn.SetLinger(-1)
+		_ = u.hostConn.Close()
 		u.receiving.Wait()
 		return nil
 	}
 	// The proxy can no longer match this host's responses to the program's requests, so it can't tell when to switch to
-	// the next host. Instead it lets this host finish, and then ends the program's connection. It calls CloseWrite only
-	// after the host has fallen silent, because many servers abort a response when their client closes its side.
+	// the next host. Instead it lets this host finish, and then ends the program's connection.
+	//
+	// CloseWrite is delayed until the host has fallen silent, because many servers abort a response when their client
+	// closes its side.
 	var received uint64
 	isSilent := func() bool {
 		before := received
-		received = infoOf(u.outer).Bytes_received
+		received = infoOf(u.hostConn).Bytes_received
 		return received == before
 	}
 	stopSending := func() {
 		// Errors are ignored, because the goroutine that reads from the host reports them.
-		_ = u.outer.CloseWrite()
-		_ = u.outer.SetReadDeadline(time.Now().Add(shortTimeout))
+		_ = u.hostConn.CloseWrite()
+		_ = u.hostConn.SetReadDeadline(time.Now().Add(shortTimeout))
 	}
 	stopWatching := watch(shortTimeout/2, isSilent, stopSending)
 	defer stopWatching()
 	u.receiving.Wait()
-	u.inner.flush(shortTimeout)
-	return errLastResponse
+	u.programConn.awaitAcked(shortTimeout)
+	return errCannotSwitchHost
 }
 
 // reset ends both connections at once, and discards what has not been sent yet.
 func (u *upstream) reset() {
-	_ = u.outer.SetLinger(0) // This call fails only if the socket is already closed.
-	u.outer.Close()
-	u.inner.Close()
+	_ = u.hostConn.SetLinger(0) // This call fails only if the socket is already closed.
+	u.hostConn.Close()
+	u.programConn.Close()
 }
 
 func (u *upstream) close() {
-	if u.outer != nil {
+	if u.hostConn != nil {
 		u.unwatch()
-		u.outer.Close()
+		u.hostConn.Close()
 	}
 	if u.largeBuffer {
 		u.dialer.largeBuffers.release()

@@ -32,8 +32,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// zone is a fake Resolver that records the names that are looked up.
-type zone struct {
+// fakeResolver is a Resolver with fixed results. It records the names that are looked up.
+type fakeResolver struct {
 	mu    sync.Mutex
 	asked []string
 }
@@ -41,13 +41,13 @@ type zone struct {
 var addressesOf = map[string]string{"good.test.": "203.0.113.1", "other.test.": "203.0.113.1", "a.b.wild.test.": "203.0.113.2",
 	"metadata.test.": "169.254.169.254", "mixed.test.": "10.0.0.1 127.0.0.1 203.0.113.3", "failover.test.": "203.0.113.99 203.0.113.4"}
 
-func (z *zone) note(name string) {
+func (z *fakeResolver) note(name string) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.asked = append(z.asked, name)
 }
 
-func (z *zone) questions() string {
+func (z *fakeResolver) questions() string {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	// Consecutive lookups of one name count as one. A real net.Resolver merges simultaneous lookups, but this fake does
@@ -55,7 +55,7 @@ func (z *zone) questions() string {
 	return strings.Join(slices.Compact(slices.Clone(z.asked)), " ")
 }
 
-func (z *zone) LookupNetIP(_ context.Context, _, name string) (found []netip.Addr, err error) {
+func (z *fakeResolver) LookupNetIP(_ context.Context, _, name string) (found []netip.Addr, err error) {
 	z.note(name)
 	for text := range strings.FieldsSeq(addressesOf[name]) {
 		found = append(found, netip.MustParseAddr(text))
@@ -66,17 +66,17 @@ func (z *zone) LookupNetIP(_ context.Context, _, name string) (found []netip.Add
 	return found, err
 }
 
-func (z *zone) LookupMX(_ context.Context, name string) ([]*net.MX, error) {
+func (z *fakeResolver) LookupMX(_ context.Context, name string) ([]*net.MX, error) {
 	z.note(name)
 	return []*net.MX{{Host: "mail.test.", Pref: 5}}, nil
 }
 
-func (z *zone) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
+func (z *fakeResolver) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
 	z.note(name)
 	return name, []*net.SRV{{Target: "db.test.", Port: 27017}}, nil
 }
 
-func (z *zone) LookupTXT(_ context.Context, name string) ([]string, error) {
+func (z *fakeResolver) LookupTXT(_ context.Context, name string) ([]string, error) {
 	z.note(name)
 	return []string{strings.Repeat("long", 200)}, nil
 }
@@ -86,7 +86,7 @@ var testGuard = netguard.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("20
 // world is a test fixture with an allowlist Service and a fake internet. Every connection that the Service dials
 // arrives at one listener, which plays all remote hosts and has its own network namespace.
 type world struct {
-	*zone
+	*fakeResolver
 	t       testing.TB
 	service *Service
 	server  *net.TCPListener
@@ -123,11 +123,11 @@ func newNamespace(t testing.TB) (ns netns.NsHandle) {
 }
 
 func newWorld(t testing.TB) *world {
-	w, outside := &world{t: t, zone: &zone{}}, newNamespace(t)
+	w, outside := &world{t: t, fakeResolver: &fakeResolver{}}, newNamespace(t)
 	w.server = must(inside(outside, func() (*net.TCPListener, error) {
 		return net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	}))
-	w.service = NewService(Config{Resolver: w.zone, Permits: testGuard.Permits})
+	w.service = NewService(Config{Resolver: w.fakeResolver, Permits: testGuard.Permits})
 	w.service.dial = func(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
 		w.dialMu.Lock()
 		w.dialed = append(w.dialed, to.String())
@@ -209,7 +209,7 @@ func (b *box) wantNoConnection(address string) {
 
 func (b *box) resolver() *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(_ context.Context, network, _ string) (net.Conn, error) {
-		return b.tryDial(network, listenAt.String())
+		return b.tryDial(network, listenAddr.String())
 	}}
 }
 
