@@ -1,6 +1,6 @@
-// Package container runs a task's program in a container whose PID 1 is ecs-init, called "init" here. The package
-// manages the connection to init, and the container's lease: the time until which the container may run. For each
-// container it keeps a directory and a record file, which let a restarted agent adopt (take over) the container.
+// Package container runs a task's program in a container whose PID 1 is ecs-init, or "init" for short. The package
+// manages the connection to ecs-init and the container's lease. For each container it keeps a directory and a record
+// file, which let a restarted agent adopt (take over) the container.
 //
 // The package does not depend on a particular container engine. A Driver creates containers, and a Backend controls one
 // container.
@@ -9,10 +9,11 @@
 // the output, and it blocks the program if the reader is slow.
 //
 // A running container's files can be saved as an image layer (package savewriter). The container's cgroup may be frozen
-// for that, so that the files do not change. Normally the files are first copied to a temporary place, so that the
-// cgroup can be thawed before the layer is sent. If the agent dies during a save, the container does not stay frozen
-// forever. A restarted agent thaws the containers that it adopts. The fence kills even a frozen container when its
-// lease ends.
+// during a save, so that the files do not change. Normally the files are first copied to a temporary place, so that the
+// cgroup can be thawed before the layer is sent.
+//
+// If the agent dies during a save, the container does not stay frozen forever. A restarted agent thaws the containers
+// that it adopts, and the fence kills even a frozen container when its lease ends.
 package container
 
 import (
@@ -30,7 +31,7 @@ import (
 )
 
 // Backend controls one container through the engine or OCI runtime that starts it. All operations that are not listed
-// here go through the container's init and its cgroup.
+// here go through ecs-init or the container's cgroup.
 type Backend interface {
 	// Record returns the data that a restarted agent needs to find the container again. It fills in only those fields
 	// of the Record that belong to the backend. Their values may change only during Launch.
@@ -57,13 +58,12 @@ type Backend interface {
 	// LayerSize measures the disk usage of the container's writable layer. The agent calls it when it does not know the
 	// layer's absolute path. That happens in two cases:
 	//
-	//   - The program has exited. upperDir is then empty.
+	//   - The program has exited, or the container's root is not an overlay mount. upperDir is then empty.
 	//   - The image has so many layers that Docker mounts them by relative paths. upperDir is then the writable layer's
 	//     path, relative to Docker's storage directory.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
-	// Origin describes the image from which the container was started. It leaves the field Included unset. That field
-	// says whether a save of the container must include the image's files, which depends on the container's mounts. The
-	// calling code reads the mounts and sets the field.
+	// Origin describes the image from which the container was started. The caller fills in the field Included, which
+	// depends on the container's mounts.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of the container's image. root is the overlay that the container has mounted at "/".
 	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)
@@ -85,14 +85,13 @@ type State struct {
 	OOMKilled bool
 }
 
-// Reported says which messages the agent has received from ecs-init, the container's PID 1. Start is the message that
-// the program has started, and Exit is the message that it has exited.
+// Reported says which events ecs-init has reported to the agent: the program's start, and the program's exit.
 type Reported struct{ Start, Exit bool }
 
 var (
 	// ErrNotFound is returned by Backend.State for a container that was removed.
 	ErrNotFound = errors.New("there is no such container")
-	// ErrSilentInit means that the container is running, but its PID 1 (ecs-init) did not connect to the agent in time.
+	// ErrSilentInit means that the container is running, but ecs-init did not connect to the agent in time.
 	ErrSilentInit = fmt.Errorf("its init did not connect in %s", initTimeout)
 )
 
@@ -103,7 +102,7 @@ type Refused struct{ Err error }
 func (r Refused) Error() string { return r.Err.Error() }
 
 // Ended holds the result of Backend.Wait. It is also returned as an error if a container ends while it is starting,
-// before its PID 1 has connected to the agent.
+// before ecs-init has connected to the agent.
 type Ended struct {
 	Code int
 	// Err is set if the backend lost track of the container, for example because the engine restarted.

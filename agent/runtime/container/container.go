@@ -26,13 +26,14 @@ const (
 	created phase = iota
 	// starting means that Start is in progress.
 	starting
-	// running means that the container's PID 1 has been told to start the program. The program may have ended since.
+	// running means that the agent has sent the start request to ecs-init, or has tried to. The program may have ended
+	// since.
 	running
 	// refused means that the program was never started and never will be.
 	refused
-	// maybeRunning means that the start has failed before the container's PID 1 was told to start the program. The
-	// program does not run, but PID 1 may be running or may still come up.
-	maybeRunning
+	// initMayRun means that the start has failed before ecs-init got the start request. The program does not run, but
+	// ecs-init may be running or may still come up.
+	initMayRun
 )
 
 var (
@@ -40,8 +41,8 @@ var (
 	errRemoved = errors.New("the container was removed")
 )
 
-// container implements runtime.Container. A container either belongs to one attempt (one run of a task) or is warm,
-// which means that it was started in advance and waits for a task.
+// container implements runtime.Container. A container either belongs to one attempt, or is a warm container that still
+// waits for an attempt.
 type container struct {
 	// HostFilter points to the same object as c.hosts. It is embedded so that container has the methods of the
 	// interface runtime.HostFilter.
@@ -59,7 +60,7 @@ type container struct {
 	pause   *pause
 	rest    rest
 	dir     Dir
-	// warm holds the extra state of a container that was started before it had a task. It is nil for other containers.
+	// warm is nil unless the container was started as a warm container.
 	warm        *warmState
 	starts      *StartQueue
 	startFailed func(error)
@@ -71,7 +72,7 @@ type container struct {
 
 	// The following fields describe the task. The method assign sets them.
 
-	// request tells the container's PID 1 which program to start. It becomes nil once it has been sent.
+	// request tells ecs-init which program to start. It becomes nil once it has been sent.
 	request *initwire.StartRequest
 	// tar is the path of an archive to unpack in the container before the program starts, or empty.
 	tar string
@@ -79,8 +80,8 @@ type container struct {
 	checkStart func() error
 	stopSignal syscall.Signal
 	resources  task.Resources
-	// idle is true if the task is a sandbox, which has no program of its own (task.Spec.Idle).
-	idle bool
+	// isSandbox is true if the task is a sandbox (task.Spec.Idle).
+	isSandbox bool
 
 	stopping  atomic.Bool   // stopping is true once Stop has been called.
 	stopped   chan struct{} // stopped is closed by the first Kill or Remove.
@@ -93,8 +94,8 @@ type container struct {
 	}
 }
 
-// assign sets the container up for one run of a task. request is nil for a container that is taken over after a restart
-// of the agent, because its program has already been started.
+// assign sets the container up for an attempt. request is nil for an adopted container, whose program has already been
+// started.
 func (c *container) assign(o runtime.StartRequest, request *initwire.StartRequest) {
 	c.lease.current, c.checkStart, c.request, c.tar = o.Deadline, o.CheckStart, request, o.Tar
 	if request != nil {
@@ -105,7 +106,8 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	if o.CID != "" {
 		c.log = c.log.With("cid", o.CID)
 	}
-	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
+	c.weight.own, c.weight.start, c.isSandbox =
+		ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
 	c.hosts.owner = o.Owner
 	c.hosts.initial = allowlist.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts,
@@ -113,14 +115,14 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	c.hosts.headers = o.Headers
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
-	c.helper.wanted, c.helper.idle, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources
+	c.helper.wanted, c.helper.isSandbox, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources
 }
 
 // Renew implements runtime.Container.
 func (c *container) Renew(end time.Duration) {
-	// Two processes enforce the deadline: the container's init, and the fence outside the container. If a warm
-	// container has just been given a task, neither is told here. Start will soon send them the new deadline, so
-	// sending it now would only wake them needlessly.
+	// Both ecs-init and the fence need the new deadline. The exception is a warm container that has been given a task
+	// but whose Start has not been called yet. Start will soon send the deadline to both, so sending it now would wake
+	// them needlessly.
 	if !c.lease.extend(end) || c.phase() == created && c.warm.isBound() {
 		return
 	}

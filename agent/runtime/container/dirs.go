@@ -19,16 +19,17 @@ import (
 )
 
 const (
-	recordEnd = ".json"
-	// historyEnd is the name suffix of a container's savewriter.History. That directory gets a list of the container's
-	// files each time they are saved as an image. It is not mounted in the container, so the container can't access it.
-	historyEnd = ".saves"
-	// offlineName is the name of the directory that holds the /etc files for containers without a network.
-	offlineName = "offline"
+	recordSuffix = ".json"
+	// historySuffix ends the name of a container's history directory (savewriter.History). Each save of the container
+	// adds a list of the container's files there. The history directory is not mounted in the container, so the
+	// container can't access it.
+	historySuffix = ".saves"
+	// offlineDirName is the name of the directory that holds the /etc files for containers without a network.
+	offlineDirName = "offline"
 )
 
-// offlineFiles holds the /etc files for containers without a network, by file name. /etc/hosts is missing, because the
-// container's PID 1 writes that file.
+// offlineFiles holds the /etc files for containers without a network, by file name. /etc/hosts is missing, because
+// ecs-init writes that file.
 var offlineFiles = map[string]string{
 	"hostname":    Hostname + "\n",
 	"resolv.conf": "# no network, except for the task's list of hosts if it has one\nnameserver 127.0.0.1\n",
@@ -53,8 +54,9 @@ type Dirs struct {
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
 		// All users may execute both programs. Under Docker's userns-remap, the container's root user must also be able
-		// to read them, or the kernel denies the process access to its own entries in /proc. ecs-helper is therefore
-		// readable by all users. ecs-init need not be, because docker.chownInit makes that root user its owner.
+		// to read them. Otherwise the kernel denies their processes access to their own entries in /proc. ecs-helper is
+		// therefore readable by all users. ecs-init is readable only by the file's owner, and package docker makes the
+		// container's root user that owner.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
@@ -74,7 +76,7 @@ func (h *Dirs) HasHelper() bool {
 func (h *Dirs) OfflineFiles() (files []string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	path := filepath.Join(h.root, offlineName)
+	path := filepath.Join(h.root, offlineDirName)
 	err = os.MkdirAll(path, 0o755)
 	for name, want := range offlineFiles {
 		file := filepath.Join(path, name)
@@ -90,9 +92,11 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	return files, nil
 }
 
-// Dir holds the host paths of one container's directory and record file. Each name consists of an attempt ID and the
-// container's random number. When a warm container is given to an attempt, its record is renamed but its directory is
-// not, so the two names then have different IDs.
+// Dir holds the host paths of one container's directory and record file. Both names begin with
+// TASK.ATTEMPT.EPOCH.RANDOM, which is an attempt ID followed by the container's random number.
+//
+// A warm container starts with a placeholder attempt ID in both names. When it is given to an attempt, the record file
+// is renamed, but the directory keeps the placeholder.
 type Dir struct{ Path, record string }
 
 // Plan holds the information that a Driver needs to build a container.
@@ -103,7 +107,8 @@ type Plan struct {
 	// Nonce is a random secret with which ecs-init proves its identity to the agent. The Driver must pass it to
 	// ecs-init in the environment.
 	Nonce string
-	// Resumed is true if the image holds the saved files of a sandbox. These files must not prevent the start.
+	// Resumed is true if the image holds the saved files of a sandbox. The Driver must then make sure that the
+	// container can start, whatever the sandbox has done to its files.
 	Resumed bool
 }
 
@@ -114,7 +119,7 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	if err := h.forget(t); err != nil {
+	if err := h.removeRecords(t); err != nil {
 		return Plan{}, fmt.Errorf("forget an earlier container: %w", err)
 	}
 	path, err := os.MkdirTemp(h.root, DirPrefix(t))
@@ -125,31 +130,31 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	if err != nil {
 		return Plan{}, errors.Join(fmt.Errorf("make the attempt's directory: %w", err), os.RemoveAll(path))
 	}
-	return Plan{AttemptID: t, Shape: s, Dir: Dir{path, path + recordEnd}, Nonce: rand.Text()}, nil
+	return Plan{AttemptID: t, Shape: s, Dir: Dir{path, path + recordSuffix}, Nonce: rand.Text()}, nil
 }
 
 // assign gives a warm container to attempt t. It renames the container's record file so that the name contains t's ID.
 // It also removes the records of any earlier containers of that attempt.
 func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
-	if err := h.forget(t); err != nil {
+	if err := h.removeRecords(t); err != nil {
 		return Dir{}, fmt.Errorf("forget an earlier container: %w", err)
 	}
-	to := filepath.Join(h.root, DirPrefix(t)+suffixOf(warm.Path)[1:]+recordEnd)
+	to := filepath.Join(h.root, DirPrefix(t)+randomPartOf(warm.Path)[1:]+recordSuffix)
 	if err := os.Rename(warm.record, to); err != nil {
 		return Dir{}, fmt.Errorf("give the container's record to the attempt: %w", err)
 	}
 	return Dir{warm.Path, to}, nil
 }
 
-// suffixOf returns the random number, with its leading dot, from the name of a file or directory in the state
-// directory. All files and directories of one container have the same number.
-func suffixOf(name string) string { return filepath.Ext(withoutEnd(name)) }
+// randomPartOf returns the random number in the name of an entry of the state directory, with the leading dot. For
+// "t.1.2.345.json" it returns ".345". All entries of one container have the same number.
+func randomPartOf(name string) string { return filepath.Ext(withoutSuffix(name)) }
 
-func withoutEnd(name string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(name, recordEnd), historyEnd)
+func withoutSuffix(name string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(name, recordSuffix), historySuffix)
 }
 
-func (h Dir) history() savewriter.History { return savewriter.History(h.Path + historyEnd) }
+func (h Dir) history() savewriter.History { return savewriter.History(h.Path + historySuffix) }
 
 // RelatedPaths takes the path of a container's directory or record file. It returns the paths of all entries in the
 // state directory that belong to the same container.
@@ -159,7 +164,7 @@ func RelatedPaths(name string) (found []string) {
 	// machine. In both cases there are no related paths here.
 	entries, _ := os.ReadDir(root)
 	for _, e := range entries {
-		if _, ok := AttemptIDOfDir(e.Name()); ok && suffixOf(e.Name()) == suffixOf(name) {
+		if _, ok := AttemptIDOfDir(e.Name()); ok && randomPartOf(e.Name()) == randomPartOf(name) {
 			found = append(found, filepath.Join(root, e.Name()))
 		}
 	}
@@ -177,7 +182,7 @@ func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
 	// A name has the form TASK.ATTEMPT.EPOCH.RANDOM. It is parsed from the right, because the task ID may itself
 	// contain dots.
 	var part [3]string
-	name = withoutEnd(name)
+	name = withoutSuffix(name)
 	for i := range part {
 		dot := strings.LastIndexByte(name, '.')
 		if dot <= 0 {
@@ -225,30 +230,31 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 		// marks the directory as in use.
 		return err
 	}
-	// claimed identifies the containers to keep, by the random suffix that a container's record file and directory
-	// share. The attempt ID would not do, because a warm container's directory was named before it had an attempt.
-	claimed := map[string]bool{}
+	// kept holds the random numbers of the containers to keep. A container's record file and directory always share
+	// that number. They need not share the attempt ID, because a warm container's directory was named before it had an
+	// attempt.
+	kept := map[string]bool{}
 	for _, e := range entries {
 		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {
-			claimed[suffixOf(e.Name())] = true
+			kept[randomPartOf(e.Name())] = true
 		}
 	}
 	for _, e := range entries {
-		if _, ok := AttemptIDOfDir(e.Name()); ok && !claimed[suffixOf(e.Name())] {
+		if _, ok := AttemptIDOfDir(e.Name()); ok && !kept[randomPartOf(e.Name())] {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(h.root, e.Name())))
 		}
 	}
 	return err
 }
 
-// giveTar makes the tar archive at path visible in the container, by hard-linking it into the container's directory.
+// linkTar makes the tar archive at path visible in the container, by hard-linking it into the container's directory.
 // The archive must therefore be on the same file system as that directory. The archive is made readable for all users,
 // because with Docker's userns-remap the container's root user is not the user that owns the archive.
-func (h Dir) giveTar(path string) error {
+func (h Dir) linkTar(path string) error {
 	to := filepath.Join(h.Path, initwire.Tar)
 	err := os.Chmod(path, 0o644)
 	if err == nil {
-		err = h.dropTar()
+		err = h.removeTar()
 	}
 	if err == nil {
 		err = os.Link(path, to)
@@ -259,14 +265,14 @@ func (h Dir) giveTar(path string) error {
 	return nil
 }
 
-func (h Dir) dropTar() error {
+func (h Dir) removeTar() error {
 	if err := os.Remove(filepath.Join(h.Path, initwire.Tar)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// Remove removes the container's record file, its directory, and its savewriter.History. It is idempotent.
+// Remove removes the container's record file, its directory, and its history directory. It is idempotent.
 func (h Dir) Remove() error {
 	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path), os.RemoveAll(string(h.history())))
 }

@@ -58,7 +58,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	exit.Shortage = c.shortageOf(exit)
 	exit.User, exit.Usage, exit.ArgsDropped = c.judge.user, c.procs.usage(), c.judge.dropsArgs
 	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone
-		exit.Usage = c.link.report.used
+		exit.Usage = c.link.report.usage
 	}
 	return exit, nil
 }
@@ -67,7 +67,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 // container had to be ended because it was paused.
 func (c *container) await(ctx context.Context) (lost string, err error) {
 	usual := pauseCheckInterval
-	if c.idle {
+	if c.isSandbox {
 		usual = idlePauseCheckInterval
 	}
 	look := time.NewTimer(usual)
@@ -191,7 +191,7 @@ func (j *exitJudge) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 	case errors.Is(j.link.report.lost, errLapsed):
 		exit.Interrupted = errLapsed.Error()
 		return exit, nil
-	case j.link.report.used.OOMKills > 0:
+	case j.link.report.usage.OOMKills > 0:
 		exit.OOMKilled = true
 		return exit, nil
 	}

@@ -15,13 +15,14 @@ import (
 	"ecs/internal/cgroup"
 )
 
-// generated lists the paths that are created anew for every container. They are relative to the container's root.
-var generated = []string{initwire.Dir[1:], ".dockerenv", "dev", "proc", "sys", "etc/hosts", "etc/hostname", "etc/resolv.conf"}
+// generatedPaths lists the paths that are created anew for every container. They are relative to the container's root.
+var generatedPaths = []string{initwire.Dir[1:], ".dockerenv", "dev", "proc", "sys",
+	"etc/hosts", "etc/hostname", "etc/resolv.conf"}
 
-// touched lists the directories that are modified by the start of a container, even if its program writes nothing.
-// Files such as /etc/hosts are created in /etc. Under gVisor, the initial working directory of PID 1
+// dirsChangedByStart lists the directories that the start of a container modifies, even if its program writes nothing.
+// Files such as /etc/hosts are created in /etc. Under gVisor, the initial working directory of ecs-init
 // (initwire.GVisorWorkdir) is created in /tmp.
-var touched = []string{"etc", "tmp"}
+var dirsChangedByStart = []string{"etc", "tmp"}
 
 // fileSystem gives access to the files and mounts of a running container, through the /proc entry of one of its
 // processes.
@@ -69,14 +70,14 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 // directory.
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
-// otherMounts returns two lists of paths in the container. volumes lists the container's volumes. foreign lists the
-// paths to leave out when the container is saved as an image. These are all mounts except the root and the volumes, and
-// the paths that are created anew for every container (see the variable generated).
-func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) {
+// otherMounts sorts the mounts below the container's root into two lists of paths. volumes lists the container's
+// volumes. omit lists the paths to leave out when the container is saved as an image: all remaining mounts, and
+// generatedPaths.
+func (f fileSystem) otherMounts(dir Dir) (volumes, omit []string, err error) {
 	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. It is recognized with
-	// os.SameFile, because other signs are unreliable: a symbolic link in the image can redirect the mount point, and
-	// under gVisor the mount is not read-only.
-	agents, err := os.Stat(dir.Path)
+	// os.SameFile. The mount point is no reliable sign, because a symbolic link in the image can redirect it. The
+	// read-only flag is unreliable too, because the mount is writable under gVisor.
+	dirInfo, err := os.Stat(dir.Path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -85,7 +86,7 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 		return nil, nil, err
 	}
 	defer root.Close()
-	foreign = slices.Clone(generated)
+	omit = slices.Clone(generatedPaths)
 	for _, m := range f.mounts {
 		name := strings.TrimPrefix(m.Point, "/")
 		if name == "" || isGenerated(name) {
@@ -93,18 +94,18 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, foreign []string, err error) 
 		}
 		// A writable mount that can't be inspected is treated as a volume. Saving it then reports the error, instead of
 		// silently leaving out its files.
-		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, agents)) {
+		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, dirInfo)) {
 			volumes = append(volumes, name)
 		} else {
-			foreign = append(foreign, name)
+			omit = append(omit, name)
 		}
 	}
-	return volumes, foreign, nil
+	return volumes, omit, nil
 }
 
-// owners returns the mappings between the user and group IDs in the container and those on the host. Both are nil
+// idMaps returns the mappings between the user and group IDs in the container and those on the host. Both are nil
 // unless the container has its own user namespace, as with Docker's userns-remap.
-func (f fileSystem) owners() (uids, gids savewriter.IDMap, err error) {
+func (f fileSystem) idMaps() (uids, gids savewriter.IDMap, err error) {
 	// The errors are ignored. On a kernel without user namespaces both calls return "", which correctly counts as the
 	// same namespace.
 	own, _ := os.Readlink("/proc/self/ns/user")

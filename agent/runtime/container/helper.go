@@ -37,16 +37,16 @@ const (
 // helperLink is the connection to the helper in a container's init, on which each call has a stream.
 // Like init, the helper connects outwards, because gVisor lets no connection in.
 type helperLink struct {
-	life   *Lifetime
-	procs  *processes
-	limits *allowance
-	pause  *pause
-	dirs   *Dirs
-	dir    string          // has the socket
-	ended  <-chan struct{} // closed when the task's program has ended
-	wanted bool            // the task accepts commands; set before the container starts
-	idle   bool            // the task has no program; set with wanted
-	fresh  bool            // this process has started the container, so its init is not that of an earlier release
+	life      *Lifetime
+	procs     *processes
+	limits    *allowance
+	pause     *pause
+	dirs      *Dirs
+	dir       string          // has the socket
+	ended     <-chan struct{} // closed when the task's program has ended
+	wanted    bool            // the task accepts commands; set before the container starts
+	isSandbox bool            // the task has no program; set with wanted
+	fresh     bool            // this process has started the container, so its init is not that of an earlier release
 
 	resources   task.Resources // set with wanted
 	limitOnce   sync.Once
@@ -157,7 +157,7 @@ func (h *helperLink) protect(conn *net.UnixConn, log *slog.Logger) {
 	if err != nil {
 		log.Debug("could not raise the priority of the process that runs commands in the container", "container", h.procs.String(), "err", err)
 	}
-	if !h.idle {
+	if !h.isSandbox {
 		return
 	}
 	h.limitOnce.Do(func() {
@@ -246,7 +246,7 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 		return nil, runtime.ErrNoHelper
 	}
 	var dead <-chan time.Time
-	if !h.idle && !h.fresh { // only an earlier release has a helper that can end before its task
+	if !h.isSandbox && !h.fresh { // only an earlier release has a helper that can end before its task
 		dead = time.After(helperWait)
 	}
 	for {

@@ -16,7 +16,7 @@ func TestASlowHelperOfAnIdleTaskDoesNotCountAsDead(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			link := &helperLink{wanted: true, idle: idle}
+			link := &helperLink{wanted: true, isSandbox: idle}
 			if _, err := link.open(ctx); !errors.Is(err, want) {
 				t.Errorf("idle %t: got %v, want %v", idle, err, want)
 			}

@@ -22,15 +22,15 @@ type hostFilter struct {
 
 	owner   string
 	initial allowlist.State
-	// headers are the initial headers that the proxy adds to the task's requests. The field is nil for a container that
-	// was taken over after a restart of the agent.
+	// headers are the initial headers that the proxy adds to the task's requests. The field is nil for an adopted
+	// container.
 	headers *task.Headers
 	sockets *allowlist.Sockets
 	proxy   atomic.Pointer[allowlist.Proxy]
 }
 
-// openSockets opens the proxy's sockets in the container's network namespace. If the container is started in advance,
-// openSockets is called before the container has a task.
+// openSockets opens the proxy's sockets in the container's network namespace. For a warm container, openSockets is
+// called before the container has a task.
 func (h *hostFilter) openSockets(ctx context.Context, open func(pid int) (*allowlist.Sockets, error)) error {
 	if !h.wanted {
 		return nil
@@ -60,9 +60,9 @@ func (h *hostFilter) serve(dir Dir) {
 		return
 	}
 	service, record := h.service, h.procs.record()
-	// The service is nil if this node gives tasks no network access. The container was then started before the agent
-	// restarted with that setting. Its proxy has no sockets and carries no traffic, but is still needed to store the
-	// task's allowlist.
+	// A nil service means that the agent was restarted with network access for tasks turned off, and has adopted this
+	// container. The container still needs a proxy to store its allowlist. That proxy has no sockets and carries no
+	// traffic.
 	if service == nil {
 		service = allowlist.NewService(allowlist.Config{})
 	}
@@ -86,12 +86,12 @@ func (h *hostFilter) prepareHeaders(dir Dir) error {
 	if err := h.SetHeaders(h.headers); err != nil {
 		return err
 	}
-	return dir.giveTrust(h.proxy.Load())
+	return dir.writeTrustFiles(h.proxy.Load())
 }
 
 // restore sets h.initial from the state that the task's proxy saved on disk before the agent restarted. That state
-// includes the hosts that the task may reach and those that it was refused. saved is nil if the state has not changed
-// since the task started.
+// includes the allowlist, and the hosts to which the proxy has refused connections. saved is nil if the state has not
+// changed since the task started.
 func (h *hostFilter) restore(saved *allowlist.State) {
 	if saved == nil {
 		return

@@ -37,11 +37,11 @@ type initConn struct {
 	hello initwire.Hello
 	// behind is how far init's clock is behind the machine's. It includes the time that the Hello was on
 	// its way, so init's lease ends that much early, and never late.
-	behind time.Duration
-	in     *initwire.Reader
-	out    *initwire.Writer
-	have   initwire.Position // what the sink has; used by the reader only
-	acked  initwire.Position // used by the reader only
+	behind   time.Duration
+	in       *initwire.Reader
+	out      *initwire.Writer
+	received initwire.Position // what the sink has; used by the reader only
+	acked    initwire.Position // used by the reader only
 
 	mu struct {
 		sync.Mutex
@@ -82,7 +82,7 @@ func (l *initConn) begin(ctx context.Context, from initwire.Position, then ...in
 // Further messages go with the answer, because each wakeup of init takes time. On an
 // error the connection is closed, and init never gets the rest.
 func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...initwire.Message) error {
-	l.have, l.acked = from, from
+	l.received, l.acked = from, from
 	if err := l.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
 	}
@@ -113,10 +113,10 @@ func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...i
 // first task.HeadBytes on disk.
 func (l *initConn) acknowledge() {
 	switch {
-	case l.have.Stdout-l.acked.Stdout >= ackAfter:
-		l.acked.Stdout = l.have.Stdout
-	case l.have.Stderr-l.acked.Stderr >= ackAfter:
-		l.acked.Stderr = l.have.Stderr
+	case l.received.Stdout-l.acked.Stdout >= ackAfter:
+		l.acked.Stdout = l.received.Stdout
+	case l.received.Stderr-l.acked.Stderr >= ackAfter:
+		l.acked.Stderr = l.received.Stderr
 	default:
 		return
 	}

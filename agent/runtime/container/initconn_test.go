@@ -40,7 +40,7 @@ type initEnd struct {
 }
 
 // takenUp adopts an attempt with the given positions of stored and acknowledged output.
-func takenUp(t *testing.T, c *container, have, acked initwire.Position) *initEnd {
+func takenUp(t *testing.T, c *container, received, acked initwire.Position) *initEnd {
 	t.Helper()
 	ours, theirs := connect(t)
 	if err := theirs.SetDeadline(time.Now().Add(writeTimeout)); err != nil {
@@ -48,7 +48,7 @@ func takenUp(t *testing.T, c *container, have, acked initwire.Position) *initEnd
 	}
 	e := &initEnd{t: t, conn: theirs, in: initwire.NewReader(theirs), out: initwire.NewWriter(theirs),
 		line: newInitConn(ours), gone: make(chan error, 1)}
-	if err := c.link.resume(e.line, have, acked); err != nil {
+	if err := c.link.resume(e.line, received, acked); err != nil {
 		t.Fatal(err)
 	}
 	go func() { e.gone <- c.link.listen(e.line) }()
@@ -105,7 +105,7 @@ func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
 	e.send(initwire.KindStderr, 0, errs)
 	e.hangUp()
 
-	e = takenUp(t, c, e.line.have, e.line.acked)
+	e = takenUp(t, c, e.line.received, e.line.acked)
 	e.says(initwire.KindResume, initwire.Position{})
 	e.send(initwire.KindStdout, 0, out[:first/2])
 	e.send(initwire.KindStdout, first/2, out[first/2:30_000]) // the agent has the first part
@@ -115,7 +115,7 @@ func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
 	e.says(initwire.KindAck, all)
 	e.hangUp()
 
-	e = takenUp(t, c, e.line.have, e.line.acked)
+	e = takenUp(t, c, e.line.received, e.line.acked)
 	e.says(initwire.KindResume, all)
 	e.hangUp()
 	if !bytes.Equal(stdout.Bytes(), out) || stderr.String() != "err" {
@@ -137,9 +137,9 @@ func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
 	c := fakeContainer(t, fakeBackend{}, nil)
 	c.assign(runtime.StartRequest{Output: runtime.Sink{Stdout: &stdout, Stderr: &stderr}}, nil)
 	ours, _ := connect(t)
-	l, have := newInitConn(ours), initwire.Position{Stdout: 100, Stderr: 50}
+	l, received := newInitConn(ours), initwire.Position{Stdout: 100, Stderr: 50}
 	l.hello.Stdout, l.hello.Stderr = 70_000, 20
-	if err := c.link.resume(l, have, have); err != nil {
+	if err := c.link.resume(l, received, received); err != nil {
 		t.Fatal(err)
 	}
 	l.close()
@@ -156,9 +156,9 @@ func TestAGapIsCountedOnceThoughAReconnectionFails(t *testing.T) {
 	c.link.input.mu.eof = true // so that there is input to send again
 	for _, broken := range []bool{true, false} {
 		ours, _ := connect(t)
-		l, have := newInitConn(ours), initwire.Position{Stdout: 100}
+		l, received := newInitConn(ours), initwire.Position{Stdout: 100}
 		l.hello.Stdout, l.mu.closed = 70_000, broken
-		if err := c.link.resume(l, have, have); (err != nil) != broken {
+		if err := c.link.resume(l, received, received); (err != nil) != broken {
 			t.Fatalf("got %v, while the connection is broken: %t", err, broken)
 		}
 		l.close()

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// unreadyEnd is the suffix of the temporary name that a socket has until its permissions are set.
-	unreadyEnd = ".new"
+	// tempSocketSuffix ends a socket's temporary name. The socket gets its final name once its permissions are set.
+	tempSocketSuffix = ".new"
 	// helloTimeout is how long a process that has connected may take to send its first message, initwire.Hello.
 	helloTimeout = 5 * time.Second
 )
@@ -29,9 +29,9 @@ type initListener struct {
 	l    *net.UnixListener
 }
 
-// listenForInit opens the socket to which the container's PID 1 connects. path is the container's directory, in which
-// the socket is created. The socket is addressed through /proc/self/fd, because its full path could exceed the kernel's
-// limit of 107 bytes.
+// listenForInit opens the socket to which ecs-init connects. path is the container's directory, in which the socket is
+// created. The socket is addressed through /proc/self/fd, because its full path could exceed the kernel's limit of 107
+// bytes.
 func listenForInit(path string) (*initListener, error) { return listenAt(path, initwire.Socket) }
 
 func listenAt(path, name string) (*initListener, error) {
@@ -40,7 +40,7 @@ func listenAt(path, name string) (*initListener, error) {
 		return nil, fmt.Errorf("listen for the container: %w", err)
 	}
 	d := &initListener{dir: dir, name: name}
-	unready := name + unreadyEnd
+	unready := name + tempSocketSuffix
 	err = errors.Join(d.unlink(unready), d.unlink(name))
 	if err == nil {
 		d.l, err = net.ListenUnix("unix", &net.UnixAddr{Name: d.path(unready), Net: "unix"})
@@ -77,8 +77,8 @@ func (d *initListener) close() {
 	d.dir.Close()
 }
 
-// accept waits until the container's PID 1 (ecs-init) has connected and identified itself. It returns the connection
-// and the peer's PID on the host. Connections from all other processes are closed.
+// accept waits until the container's ecs-init has connected and identified itself. It returns the connection and the
+// peer's PID on the host. Connections from all other processes are closed.
 func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn, int, error) {
 	// The callback below uses this copy, because close sets d.l to nil.
 	listener := d.l
@@ -100,9 +100,9 @@ func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn,
 	}
 }
 
-// acceptUnless calls accept repeatedly, so that the caller can stop waiting for a container that will never connect.
-// timeouts supplies the time limit for each call. After each failed call, acceptUnless passes the error to giveUp. If
-// giveUp returns an error, acceptUnless stops and returns that error.
+// acceptUnless is like accept, but lets the caller stop waiting for a container that will never connect. It calls
+// accept repeatedly, each time with the next time limit from timeouts. After each failed call, it passes the error to
+// giveUp. If giveUp returns an error, acceptUnless stops and returns that error.
 func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeouts wait.Backoff, giveUp func(error) error) (*initConn, error) {
 	for {
 		soon, cancel := context.WithTimeout(ctx, timeouts.Next())
@@ -120,7 +120,7 @@ func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeo
 	}
 }
 
-// verifyPeer checks that the connected process is this container's PID 1 (ecs-init), and reads its first message.
+// verifyPeer checks that the connected process is this container's ecs-init, and reads its first message.
 func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
 	pid, err := PeerPID(conn)
 	if err != nil {

@@ -34,7 +34,7 @@ func (c *container) Kill(ctx context.Context) error {
 	switch c.phase() {
 	case refused:
 		return nil
-	case maybeRunning:
+	case initMayRun:
 		if c.procs.cgroup == "" {
 			return c.Remove(ctx) // the container may still start, unless it is removed
 		}

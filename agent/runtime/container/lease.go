@@ -14,24 +14,21 @@ import (
 )
 
 const (
-	// noLease is how long a container may run if its start request sets no deadline.
-	noLease = 365 * 24 * time.Hour
-	// fenceTimeout is how long the agent waits for a response from the fence, the separate process that kills
-	// containers at their deadline.
+	// unlimitedLease is how long a container may run if its start request sets no deadline.
+	unlimitedLease = 365 * 24 * time.Hour
+	// fenceTimeout is how long the agent waits for a response from the fence.
 	fenceTimeout = 5 * time.Second
-	// A warm container may start its program only if the fence has confirmed a deadline for it. To save time,
-	// updateFence does not wait for a new confirmation if the deadline that the fence last confirmed meets two
-	// conditions. It must be at least fencedFor from now. And it must lag behind the latest deadline by at most
-	// fenceLag. Some lag is normal, because a warm container's deadline is renewed only every 3 s.
-	//
-	// The fence still gets the latest deadline within a second. If the agent dies in that second, the older deadline
-	// applies, and the restarted agent has less time to take the container over.
-	fenceLag  = 5 * time.Second
+	// fenceLag is how far the deadline that the fence has confirmed may lag behind the latest deadline, when a warm
+	// container starts its program (see updateFence). Some lag is normal, because a warm container's deadline is
+	// renewed only every 3 s.
+	fenceLag = 5 * time.Second
+	// fencedFor is how much time must be left until the deadline that the fence has confirmed, when a warm container
+	// starts its program (see updateFence).
 	fencedFor = 3 * time.Second
 )
 
-// Fence is the agent's interface to the fence, a separate process that kills each container whose deadline has passed.
-// fence.Client implements it.
+// Fence is the agent's interface to the fence, which kills each container whose deadline has passed. fence.Client
+// implements it.
 type Fence interface {
 	Add(ctx context.Context, e fence.Entry) error
 	Holds(id string) time.Duration
@@ -52,10 +49,11 @@ type lease struct {
 	until time.Duration
 }
 
-// begin sets the first deadline of the container. The method extend applies later renewals.
+// begin sets the container's deadline from l.current, or to unlimitedLease from now if l.current is nil. The method
+// extend applies later renewals.
 func (l *lease) begin() {
 	if l.current == nil {
-		l.extend(fence.Boottime() + noLease)
+		l.extend(fence.Boottime() + unlimitedLease)
 	} else {
 		l.extend(l.current())
 	}
@@ -94,14 +92,22 @@ func (l *lease) renewFence(end time.Duration) {
 	}
 }
 
-// updateFence sends the current deadline to the fence when a warm container is about to start its program. It waits for
-// a confirmation only if the last confirmed deadline is too far behind the current one, or is about to pass.
+// updateFence sends the latest deadline to the fence when a warm container is about to start its program. The program
+// may start only if the fence has confirmed a deadline. To save time, updateFence does not wait for a new confirmation
+// if the last confirmed deadline meets both of these conditions:
+//
+//	latest - confirmed <= fenceLag
+//	confirmed - now >= fencedFor
+//
+// In that case the fence still gets the latest deadline within a second. If the agent dies in that second, the older
+// deadline applies, and the restarted agent has less time to adopt the container.
 func (l *lease) updateFence(ctx context.Context) error {
 	if l.fence == nil {
 		return nil
 	}
 	end := l.end()
-	if holds := l.fence.Holds(l.procs.id()); end-task.OuterFenceAhead-holds <= fenceLag && holds-fence.Boottime() >= fencedFor {
+	if confirmed := l.fence.Holds(l.procs.id()); end-task.OuterFenceAhead-confirmed <= fenceLag &&
+		confirmed-fence.Boottime() >= fencedFor {
 		l.renewFence(end)
 		return nil
 	}

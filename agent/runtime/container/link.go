@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// While the agent waits for a container's PID 1 to reconnect, it repeatedly checks whether the container still has
-	// processes. The interval between the checks grows from firstRedial to longestRedial.
-	firstRedial   = 5 * time.Millisecond
-	longestRedial = 100 * time.Millisecond
-	// adoptTimeout is how long a restarted agent waits for the PID 1 of a running container to reconnect. PID 1 tries
-	// to connect at least once a second.
+	// firstReconnectPoll is the first interval at which the agent checks whether a container still has processes, while
+	// it waits for ecs-init to reconnect.
+	firstReconnectPoll = 5 * time.Millisecond
+	// longestReconnectPoll is the limit to which that interval grows. It is also the pause after a failed reconnect.
+	longestReconnectPoll = 100 * time.Millisecond
+	// adoptTimeout is how long a restarted agent waits for the ecs-init of a running container to reconnect. ecs-init
+	// tries to connect at least once a second.
 	adoptTimeout = 10 * time.Second
-	// adoptCheck applies while a restarted agent waits for a container's PID 1 to reconnect. It is the first interval
-	// between the checks of whether the container still has processes. It is longer than firstRedial, because the agent
-	// may wait for a thousand containers at once.
-	adoptCheck = 250 * time.Millisecond
+	// firstAdoptPoll replaces firstReconnectPoll while a restarted agent adopts a container. This interval is longer,
+	// because the agent may wait for a thousand containers at once.
+	firstAdoptPoll = 250 * time.Millisecond
 	// stateTimeout is the timeout for asking Docker Engine or the OCI runtime whether the container is running.
 	stateTimeout = 10 * time.Second
 )
@@ -38,14 +38,14 @@ var (
 	errLapsed = errors.New("the container's init did not reconnect before its lease ended")
 )
 
-// link handles the communication with init, the container's PID 1, and waits for init to reconnect if the connection
-// breaks. It passes the program's output on to a runtime.Sink, sends the program's input to init, and collects init's
-// reports of the program's start and exit.
+// link handles the communication with ecs-init, and waits for ecs-init to reconnect if the connection breaks. It passes
+// the program's output to a runtime.Sink, and the program's input to ecs-init. It also collects the reports of the
+// program's start and exit.
 type link struct {
 	life  *Lifetime
 	procs *processes
 	lease *lease
-	// dir is the container's directory on the host. It holds the socket to which init connects.
+	// dir is the container's directory on the host. It holds the socket to which ecs-init connects.
 	dir string
 
 	// The following fields belong to the task that the container runs. The method assign sets them.
@@ -56,28 +56,28 @@ type link struct {
 	// conn is the current connection to ecs-init. It is nil while ecs-init is not connected.
 	conn   atomic.Pointer[initConn]
 	report initReport
-	// started is closed when ecs-init reports the program's start. If no start is ever reported, it is closed right
-	// after the channel done is closed.
+	// started is closed when ecs-init reports the program's start. If no start is ever reported, started is closed
+	// right after the channel done.
 	started chan struct{}
 	// done is closed when ecs-init has reported how the program ended, or when the connection to ecs-init is lost for
 	// good.
 	done chan struct{}
 }
 
-// initReport holds what init, the container's PID 1, has reported about the program. The goroutine that runs
-// link.follow writes the fields before it closes link.started or link.done.
+// initReport holds what ecs-init has reported about the program. The goroutine that runs link.follow writes the fields
+// before it closes link.started or link.done.
 type initReport struct {
 	started *initwire.Started
 	failed  *initwire.Failed
 	exit    *initwire.Exit
-	// at is the time (CLOCK_BOOTTIME) when the agent learned of the program's end or lost the connection to init.
+	// at is the time (CLOCK_BOOTTIME) when the agent learned of the program's end or lost the connection to ecs-init.
 	at time.Duration
-	// lost is the reason why the agent stopped waiting for init to reconnect, or nil.
+	// lost is the reason why the agent stopped waiting for ecs-init to reconnect, or nil.
 	lost error
-	// used is the container's resource usage at the time when the connection to init broke.
-	used task.Usage
-	// sink is the first error from storing the program's output.
-	sink error
+	// usage is the container's resource usage at the time when the connection to ecs-init broke.
+	usage task.Usage
+	// sinkErr is the first error from storing the program's output.
+	sinkErr error
 }
 
 func newLink(life *Lifetime, procs *processes, lease *lease, dir string) *link {
@@ -97,7 +97,7 @@ func (k *link) disconnect(l *initConn) {
 	l.close()
 }
 
-// send sends a message to init, the container's PID 1. If the program has ended, send does nothing.
+// send sends a message to ecs-init. If the program has ended, send does nothing.
 func (k *link) send(m initwire.Message) error {
 	if wait.IsClosed(k.done) {
 		return nil
@@ -112,9 +112,9 @@ func (k *link) send(m initwire.Message) error {
 	return nil
 }
 
-// follow reads the messages from init, the container's PID 1, and waits for a new connection if one breaks. It stops
-// reading when init has reported how the program ended, or can no longer reconnect. No other goroutine writes the
-// program's output to the sink.
+// follow reads the messages from ecs-init, and waits for a new connection if one breaks. It stops reading when ecs-init
+// has reported how the program ended, or can no longer reconnect. No other goroutine writes the program's output to the
+// sink.
 func (k *link) follow(l *initConn) {
 	for {
 		err := k.listen(l)
@@ -123,16 +123,16 @@ func (k *link) follow(l *initConn) {
 		}
 		k.report.at = fence.Boottime()
 		// The usage is read now, because the engine soon removes the cgroup of a container that has ended.
-		k.report.used = k.procs.usage()
+		k.report.usage = k.procs.usage()
 		k.disconnect(l)
-		if l, err = k.awaitReconnect(l.have, l.acked, err); err != nil {
+		if l, err = k.awaitReconnect(l.received, l.acked, err); err != nil {
 			k.report.lost = err
 			break
 		}
 	}
 	k.input.close()
-	if k.report.sink != nil {
-		k.log.Warn("output sink failed", "container", k.procs.String(), "err", k.report.sink)
+	if k.report.sinkErr != nil {
+		k.log.Warn("output sink failed", "container", k.procs.String(), "err", k.report.sinkErr)
 	}
 	close(k.done)
 	if k.report.started == nil {
@@ -146,8 +146,8 @@ func (k *link) follow(l *initConn) {
 	}
 }
 
-// listen handles the messages that arrive on one connection. It returns nil when the container has reported the
-// program's end.
+// listen handles the messages that arrive on one connection. It returns nil when ecs-init has reported the program's
+// end.
 func (k *link) listen(l *initConn) error {
 	unwatch := context.AfterFunc(k.life, func() { l.conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer unwatch()
@@ -156,21 +156,21 @@ func (k *link) listen(l *initConn) error {
 		if err != nil {
 			return err
 		}
-		over, err := k.handleFrame(l, f)
-		if over || err != nil {
+		ended, err := k.handleFrame(l, f)
+		if ended || err != nil {
 			return err
 		}
 	}
 }
 
-// handleFrame handles one message from the container's PID 1. over is true if the message says that the program has
-// exited or has failed to start.
-func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error) {
+// handleFrame handles one message from ecs-init. ended is true if the message says that the program has exited or has
+// failed to start.
+func (k *link) handleFrame(l *initConn, f initwire.Frame) (ended bool, err error) {
 	switch f.Kind {
 	case initwire.KindStdout:
-		return false, k.writeOutput(l, f, k.sink.Stdout, &l.have.Stdout)
+		return false, k.writeOutput(l, f, k.sink.Stdout, &l.received.Stdout)
 	case initwire.KindStderr:
-		return false, k.writeOutput(l, f, k.sink.Stderr, &l.have.Stderr)
+		return false, k.writeOutput(l, f, k.sink.Stderr, &l.received.Stderr)
 	}
 	m, err := f.Message()
 	if err != nil {
@@ -198,52 +198,53 @@ func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error)
 	return false, nil
 }
 
-// writeOutput writes the piece of the program's stdout or stderr in frame f to the given writer. *have is the offset up
-// to which that stream has already been written. Bytes before that offset are skipped, because ecs-init resends output
-// after a reconnect.
-func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *int64) error {
+// writeOutput writes the data of frame f, a piece of the program's stdout or stderr, to the given writer. *received is
+// the offset up to which that stream has already been written. Bytes before that offset are skipped, because ecs-init
+// resends output after a reconnect.
+func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, received *int64) error {
 	offset, data, err := f.Data()
 	if err != nil {
 		return err
 	}
-	skipLost(to, have, offset)
-	if known := *have - offset; known < int64(len(data)) {
-		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
-			// *have is advanced below despite the error. It must match the writer's own count of bytes, and the writer
-			// also counts the bytes of a failed write.
-			k.report.sink = err
+	skipLost(to, received, offset)
+	if known := *received - offset; known < int64(len(data)) {
+		if _, err := to.Write(data[known:]); err != nil && k.report.sinkErr == nil {
+			// *received is advanced below despite the error. It must match the writer's own count of bytes, and the
+			// writer also counts the bytes of a failed write.
+			k.report.sinkErr = err
 		}
-		*have += int64(len(data)) - known
+		*received += int64(len(data)) - known
 	}
 	l.acknowledge()
 	return nil
 }
 
-// skipLost handles a gap in a program's stdout or stderr. The stream has been written up to *have, and the available
-// output continues at offset. If bytes are missing in between, skipLost tells the writer how many, and sets *have to
-// offset.
+// skipLost handles a gap in a program's stdout or stderr. The stream has been written up to *received, and the
+// available output continues at offset. If bytes are missing in between, skipLost tells the writer how many, and sets
+// *received to offset.
 //
-// A gap arises because ecs-init does not resend output that the agent has acknowledged. The agent may have failed to
-// store that output before a restart, or the output may have been damaged on the agent's disk.
-func skipLost(to io.Writer, have *int64, offset int64) {
-	if gap := offset - *have; gap > 0 {
+// A gap arises if the agent loses output that it has already acknowledged, because ecs-init does not resend such
+// output. For example, the agent may have failed to store the output before a restart, or the stored output may have
+// been damaged.
+func skipLost(to io.Writer, received *int64, offset int64) {
+	if gap := offset - *received; gap > 0 {
 		if s, ok := to.(runtime.Skipper); ok {
 			s.Skip(gap)
 		}
-		*have = offset
+		*received = offset
 	}
 }
 
-// awaitReconnect waits until init, the container's PID 1, reconnects. It gives up when the container has no more
-// processes, or when the container's lease is about to end. Renewals of the lease during the wait are ignored, because
-// a disconnected init does not learn of them.
-func (k *link) awaitReconnect(have, acked initwire.Position, broken error) (*initConn, error) {
+// awaitReconnect waits until ecs-init reconnects. It gives up when the container has no more processes, or when the
+// container's lease is about to end. Renewals of the lease during the wait are ignored, because a disconnected ecs-init
+// does not learn of them.
+func (k *link) awaitReconnect(received, acked initwire.Position, broken error) (*initConn, error) {
 	until := k.lease.end() - task.OuterFenceAhead
 	for {
 		if cause := context.Cause(k.life); cause != nil {
 			return nil, cause
 		}
-		l, err := k.reconnect(have, acked, until)
+		l, err := k.reconnect(received, acked, until)
 		if err == nil {
 			k.log.Info("reconnected to container", "container", k.procs.String(), "broke", broken)
 			return l, nil
@@ -252,32 +253,33 @@ func (k *link) awaitReconnect(have, acked initwire.Position, broken error) (*ini
 			return nil, err
 		}
 		k.log.Warn("can't reconnect to container, retrying", "container", k.procs.String(), "err", err)
-		if wait.Sleep(k.life, longestRedial) != nil {
+		if wait.Sleep(k.life, longestReconnectPoll) != nil {
 			return nil, context.Cause(k.life)
 		}
 	}
 }
 
-func (k *link) reconnect(have, acked initwire.Position, until time.Duration) (*initConn, error) {
+func (k *link) reconnect(received, acked initwire.Position, until time.Duration) (*initConn, error) {
 	listener, err := listenForInit(k.dir)
 	if err != nil {
-		return nil, errors.Join(err, k.lostCause(until))
+		return nil, errors.Join(err, k.reasonToGiveUp(until))
 	}
 	defer listener.close()
-	l, err := listener.acceptUnless(k.life, k.procs, wait.Backoff{First: firstRedial, Longest: longestRedial}, func(failed error) error {
-		if err := k.lostCause(until); err != nil || errors.Is(failed, context.DeadlineExceeded) {
-			return err
-		}
-		return failed
-	})
+	l, err := listener.acceptUnless(k.life, k.procs,
+		wait.Backoff{First: firstReconnectPoll, Longest: longestReconnectPoll}, func(failed error) error {
+			if err := k.reasonToGiveUp(until); err != nil || errors.Is(failed, context.DeadlineExceeded) {
+				return err
+			}
+			return failed
+		})
 	if err != nil {
 		return nil, err
 	}
-	return l, k.resume(l, have, acked)
+	return l, k.resume(l, received, acked)
 }
 
-// awaitAdoptedInit waits until the PID 1 of a container reconnects after a restart of the agent. If the container has
-// ended, awaitAdoptedInit records that in k.report and returns nil, nil.
+// awaitAdoptedInit waits until ecs-init reconnects after a restart of the agent. If the container has ended,
+// awaitAdoptedInit records that in k.report and returns nil, nil.
 func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, adoptTimeout, fmt.Errorf("its init did not reconnect within %s", adoptTimeout))
 	defer cancel()
@@ -287,12 +289,13 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 		return nil, err
 	}
 	defer listener.close()
-	l, err := listener.acceptUnless(ctx, k.procs, wait.Backoff{First: adoptCheck, Longest: time.Second}, func(error) error {
-		if ctx.Err() == nil && errors.Is(k.lostCause(noLease), errEnded) {
-			return errEnded
-		}
-		return context.Cause(ctx)
-	})
+	l, err := listener.acceptUnless(ctx, k.procs,
+		wait.Backoff{First: firstAdoptPoll, Longest: time.Second}, func(error) error {
+			if ctx.Err() == nil && errors.Is(k.reasonToGiveUp(unlimitedLease), errEnded) {
+				return errEnded
+			}
+			return context.Cause(ctx)
+		})
 	if !errors.Is(err, errEnded) {
 		return l, err
 	}
@@ -303,15 +306,15 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues the communication with ecs-init on a new connection. The positions have and acked say how much of
-// the program's output the agent has received and acknowledged. ecs-init resends everything after acked, so that no
-// output is lost if the agent restarts.
-func (k *link) resume(l *initConn, have, acked initwire.Position) error {
+// resume continues the communication with ecs-init on a new connection. The parameters are positions in the program's
+// output: the agent has the bytes before received, and has acknowledged the bytes before acked. ecs-init resends
+// everything after acked, so that no output is lost if the agent restarts.
+func (k *link) resume(l *initConn, received, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
 		return err
 	}
-	l.have = have
+	l.received = received
 	k.conn.Store(l)
 	l.renew(k.lease.end() - task.FenceAhead)
 	if err := k.input.resume(l, l.hello.Stdin); err != nil {
@@ -319,15 +322,16 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		return err
 	}
 	// If some output was lost, tell k.sink now. A gap is otherwise noticed only when more output arrives, which may
-	// never happen. This must be the last step: if a later step failed, the next reconnect would report the same gap
-	// again.
-	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
-	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
+	// never happen. This must be the last step of resume. If resume failed afterwards, the next reconnect would report
+	// the same gap again.
+	skipLost(k.sink.Stdout, &l.received.Stdout, l.hello.Stdout)
+	skipLost(k.sink.Stderr, &l.received.Stderr, l.hello.Stderr)
 	return nil
 }
 
-// lostCause returns the reason why the container's PID 1 will never reconnect, or nil if it still may.
-func (k *link) lostCause(until time.Duration) error {
+// reasonToGiveUp returns the reason to stop waiting for ecs-init to reconnect, or nil if there is none. until is the
+// time (CLOCK_BOOTTIME) at which the wait ends.
+func (k *link) reasonToGiveUp(until time.Duration) error {
 	if cause := context.Cause(k.life); cause != nil {
 		return cause
 	}

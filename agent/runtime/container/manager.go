@@ -40,8 +40,7 @@ type Config struct {
 	Image  func(ctx context.Context, id string) (ImageConfig, error)
 	Dirs   *Dirs
 	Starts *StartQueue
-	// Fence is the client for ecs-fence, a watchdog process that kills containers whose lease has ended. It is nil if
-	// the node does not run that process.
+	// Fence is the client for the fence. It is nil if the node runs no fence.
 	Fence Fence
 	// Hosts enforces the allowlists of tasks. It is nil if tasks can't have an allowlist of hosts.
 	Hosts *allowlist.Service
@@ -53,8 +52,7 @@ type Config struct {
 }
 
 // Manager creates one agent's containers, and adopts those that an earlier process of the agent has left. It also
-// tracks which attempt each warm container (a container started in advance) was given to. It is safe for concurrent
-// use.
+// tracks which attempt each warm container was given to. It is safe for concurrent use.
 type Manager struct {
 	cfg    Config
 	owners warmOwners
@@ -135,8 +133,8 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			// If this was a warm container, forget which attempt it was given to, so that the periodic cleanup (Reap)
-			// may remove it. Reap can still read the attempt from the container's Record on disk.
+			// If this was a warm container, remove it from m.owners, so that the periodic cleanup (Reap) may remove the
+			// container. Reap can still find out the container's attempt from the Record on disk.
 			c.warm.disown()
 		}
 	}
@@ -176,11 +174,11 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 		return nil, err
 	}
 	c := m.newContainer(&processes{backend: backend, nonce: rec.Nonce, cgroup: rec.Cgroup, cpuBefore: rec.CPU, startWeight: rec.StartWeight,
-		earlyInit: !rec.LongPauses}, dir, a.Spec.Network)
+		oldInit: !rec.LongPauses}, dir, a.Spec.Network)
 	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Owner: a.Owner, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
 	c.hosts.restore(rec.Hosts)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
-	// A warm container is started in advance, under a placeholder attempt ID. Record which real attempt it now runs.
+	// A warm container was built with a placeholder attempt ID. Remember which real attempt it now runs.
 	if isWarmAttemptID(builtAs) {
 		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}
 		m.owners.bind(builtAs, a.AttemptID)
@@ -191,8 +189,10 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 }
 
 // removeUnrecorded removes every container that might be running attempt t. It is called when the Record file that
-// names t's container is missing or damaged. It removes the containers that were built for t. It also removes each warm
-// container from before the agent's restart, unless the Record of another attempt names that container.
+// names t's container is missing or damaged. It removes:
+//
+//   - the containers that were built for t
+//   - each warm container from before the agent's restart, unless the Record of another attempt names it
 //
 // The removal can't wait for the periodic cleanup (Reap). The task's next attempt may start as soon as the agent
 // reports that t has ended, and two attempts of a task must not run at the same time.
@@ -211,7 +211,8 @@ func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error 
 // DNS server tells any container the names of the others on its network (see Network.ResolveIP in Docker's libnetwork).
 func Name(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
-	// Containers that are created without a task have attempt number 0 and a made-up task ID, which needs no hiding.
+	// Warm containers and other containers without a task have attempt number 0 and a made-up task ID, which needs no
+	// hiding.
 	if on == task.NetworkEgress && t.Attempt != 0 {
 		sum := sha256.Sum256([]byte(name))
 		name = hex.EncodeToString(sum[:16])

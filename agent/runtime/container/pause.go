@@ -24,48 +24,51 @@ const (
 	// the container, and removes it after the thaw. After a restart, the agent can thus tell its own freeze from a
 	// `docker pause`.
 	pausedFile = "paused"
-	// pauseWithin is how long freezing a container may take. Freezing can be slow, because each process must first
+	// freezeTimeout is how long freezing a container may take. Freezing can be slow, because each process must first
 	// finish its current system call.
-	pauseWithin = 30 * time.Second
-	// callWait is how long a request to a paused container, such as one to run a command, waits for the pause to end.
-	// It is shorter than the control node's timeout for the request. Instead of timing out, the control node thus gets
-	// an error which says that nothing was done, and can safely retry.
-	callWait = 15 * time.Second
-	// backlogCheck is how often the agent checks how many unread messages have piled up for a frozen container's init
-	// process.
-	backlogCheck = 250 * time.Millisecond
+	freezeTimeout = 30 * time.Second
+	// pausedCallTimeout is how long a request to a paused container, such as one to run a command, waits for the pause
+	// to end. It is shorter than the control node's timeout for the request. The control node therefore gets an error
+	// instead of a timeout. The error says that nothing was done, so the control node can safely retry.
+	pausedCallTimeout = 15 * time.Second
+	// backlogCheckInterval is how often the agent measures the backlog of messages that a frozen ecs-init has not read.
+	backlogCheckInterval = 250 * time.Millisecond
 )
 
 var (
-	errRestless = fmt.Errorf("%w: its processes could not be paused within %s: try again", runtime.ErrSaveLater, pauseWithin)
-	errBacklog  = fmt.Errorf("%w: too many messages were waiting for the paused task: try again", runtime.ErrSaveLater)
-	errResumed  = fmt.Errorf("%w: its container was ended or resumed from outside", runtime.ErrSaveLater)
+	errFreezeTimeout = fmt.Errorf("%w: its processes could not be paused within %s: try again",
+		runtime.ErrSaveLater, freezeTimeout)
+	errBacklog = fmt.Errorf("%w: too many messages were waiting for the paused task: try again",
+		runtime.ErrSaveLater)
+	errResumed = fmt.Errorf("%w: its container was ended or resumed from outside", runtime.ErrSaveLater)
 )
 
 // pause tracks whether the agent has frozen a container. A container has at most one pause at a time.
 type pause struct {
-	mu     sync.Mutex
-	over   chan struct{} // over is closed when the pause ends. It is nil while there is no pause.
-	cancel context.CancelCauseFunc
-	final  bool // final means that the pause ends by killing the container instead of thawing it.
+	mu        sync.Mutex
+	done      chan struct{} // done is closed when the pause ends. It is nil while there is no pause.
+	cancel    context.CancelCauseFunc
+	killAtEnd bool // killAtEnd means that the pause ends by killing the container instead of thawing it.
 }
 
-// makeFinal makes the current pause end by killing the container instead of thawing it. ctx must be the context of the
-// pause. If ctx has already ended, makeFinal returns false and the container is not killed. Otherwise it returns true,
-// after calling the callback `ending` to announce the kill. The callback always runs before the kill.
-func (p *pause) makeFinal(ctx context.Context, ending func()) bool {
+// setKillAtEnd makes the current pause end by killing the container instead of thawing it. It calls announceKill,
+// always before the kill, and returns true.
+//
+// ctx must be the context of the pause. If ctx has already ended, setKillAtEnd returns false and the container is not
+// killed.
+func (p *pause) setKillAtEnd(ctx context.Context, announceKill func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.final = ctx.Err() == nil; p.final {
-		ending()
+	if p.killAtEnd = ctx.Err() == nil; p.killAtEnd {
+		announceKill()
 	}
-	return p.final
+	return p.killAtEnd
 }
 
-func (p *pause) isFinal() bool {
+func (p *pause) killsAtEnd() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.final
+	return p.killAtEnd
 }
 
 // begin waits until no other pause is in progress, and then begins a new pause. It stores the function cancel, which
@@ -73,9 +76,9 @@ func (p *pause) isFinal() bool {
 func (p *pause) begin(ctx context.Context, cancel context.CancelCauseFunc) error {
 	for p.await(ctx) == nil {
 		p.mu.Lock()
-		free := p.over == nil
+		free := p.done == nil
 		if free {
-			p.over, p.cancel = make(chan struct{}), cancel
+			p.done, p.cancel = make(chan struct{}), cancel
 		}
 		p.mu.Unlock()
 		if free {
@@ -88,34 +91,34 @@ func (p *pause) begin(ctx context.Context, cancel context.CancelCauseFunc) error
 func (p *pause) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.over)
-	p.over = nil
+	close(p.done)
+	p.done = nil
 }
 
 func (p *pause) current() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.over
+	return p.done
 }
 
 // await waits for the end of the current pause, if there is one.
 func (p *pause) await(ctx context.Context) error {
-	if over := p.current(); over != nil {
-		return wait.Signal(ctx, over)
+	if done := p.current(); done != nil {
+		return wait.Signal(ctx, done)
 	}
 	return nil
 }
 
 // admitCall delays a request to the container, such as one to run a command, until the container is not paused. It
-// returns runtime.ErrPaused if the wait exceeds callWait, and runtime.ErrEnded if the pause ended by killing the
-// container.
+// returns runtime.ErrPaused if the wait exceeds pausedCallTimeout, and runtime.ErrEnded if the pause ended by killing
+// the container.
 func (p *pause) admitCall(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, callWait, runtime.ErrPaused)
+	ctx, cancel := context.WithTimeoutCause(ctx, pausedCallTimeout, runtime.ErrPaused)
 	defer cancel()
 	if p.await(ctx) != nil {
 		return context.Cause(ctx)
 	}
-	if p.isFinal() {
+	if p.killsAtEnd() {
 		return runtime.ErrEnded
 	}
 	return nil
@@ -125,18 +128,18 @@ func (p *pause) admitCall(ctx context.Context) error {
 func (p *pause) interrupt(why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.over != nil {
+	if p.done != nil {
 		p.cancel(why)
 	}
 }
 
 // freezer freezes and thaws a container.
 //
-// The container's first process, init, ends the program when the lease runs out. A freeze suspends init too, but does
-// not make it miss lease renewals. The agent keeps sending them, and they queue up in init's connection. After the
-// thaw, init reads them before it checks the lease. They stay queued even if the agent is killed meanwhile.
+// ecs-init ends the program when the lease runs out. A freeze suspends ecs-init too, but does not make it miss lease
+// renewals. The agent keeps sending renewals, and they queue up in the connection. They stay queued even if the agent
+// is killed. After the thaw, ecs-init reads them before it checks the lease.
 //
-// The fence, the separate process that also enforces leases, is not frozen and gets its renewals as usual.
+// The fence is not frozen, and gets its renewals as usual.
 type freezer struct {
 	procs    *processes
 	lease    *lease
@@ -156,10 +159,10 @@ func newFreezer(c *container) freezer {
 		stopping: &c.stopping, dir: c.dir, log: c.log}
 }
 
-// The method during runs do() while the container is frozen, and then thaws the container. If the context passed to
-// do() ends early, the container is thawed at once, even though do() is still running. The returned error is then the
-// context's cause.
-func (f freezer) during(ctx context.Context, do func(context.Context) error) error {
+// whileFrozen runs do() while the container is frozen, and then thaws the container. If the context passed to do() ends
+// early, the container is thawed at once, even though do() is still running. The returned error is then the context's
+// cause.
+func (f freezer) whileFrozen(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if err := f.pause.begin(ctx, cancel); err != nil {
@@ -171,12 +174,12 @@ func (f freezer) during(ctx context.Context, do func(context.Context) error) err
 	defer cancel(nil)
 	holding.Go(func() {
 		defer f.pause.end()
-		f.hold(ctx, cancel, frozen)
+		f.keepFrozen(ctx, cancel, frozen)
 	})
 	err := wait.Signal(ctx, frozen)
 	if err == nil {
 		err = do(ctx)
-		if why := f.check(ctx); why != nil {
+		if why := f.checkFrozen(ctx); why != nil {
 			cancel(why)
 		}
 	}
@@ -186,20 +189,20 @@ func (f freezer) during(ctx context.Context, do func(context.Context) error) err
 	return err
 }
 
-// check returns an error if the container is no longer frozen. ctx must be the context of the pause.
-func (f freezer) check(ctx context.Context) error {
+// checkFrozen returns an error if the container is no longer frozen. ctx must be the context of the pause.
+func (f freezer) checkFrozen(ctx context.Context) error {
 	if ctx.Err() == nil && !cgroup.Frozen(f.procs.cgroup) {
 		return errResumed
 	}
 	return context.Cause(ctx)
 }
 
-// hold freezes the container and then closes the channel frozen. It thaws the container when ctx ends. If the container
-// cannot be frozen or cannot stay frozen, hold cancels ctx by calling fail.
-func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen chan<- struct{}) {
+// keepFrozen freezes the container and then closes the channel frozen. It thaws the container when ctx ends. If the
+// container cannot be frozen or cannot stay frozen, keepFrozen cancels ctx by calling fail.
+func (f freezer) keepFrozen(ctx context.Context, fail context.CancelCauseFunc, frozen chan<- struct{}) {
 	l := f.link.conn.Load()
 	switch {
-	case f.stopping.Load(), f.pause.isFinal(), f.life.Err() != nil:
+	case f.stopping.Load(), f.pause.killsAtEnd(), f.life.Err() != nil:
 		fail(runtime.ErrEnded)
 		return
 	case l == nil:
@@ -209,14 +212,13 @@ func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen 
 		fail(fmt.Errorf("%w: %s", runtime.ErrCannotSave, paused))
 		return
 	}
-	limit, tooLong := f.limit()
+	limit, tooLong := f.maxDuration()
 	defer time.AfterFunc(limit, func() { fail(tooLong) }).Stop()
 	toInit := sendQueue{l.conn}
 	defer toInit.widen()()
 	if conn := f.helper.conn.Load(); conn != nil {
-		// The helper process, which runs commands and copies files in the container, reads nothing while it is frozen.
-		// Enlarge the socket's send buffer, so that writes to the helper that have already begun can finish. If they
-		// blocked, the stream multiplexer (yamux) would fail them after a few seconds.
+		// ecs-helper reads nothing while it is frozen. Enlarge the socket's send buffer, so that the writes that are in
+		// progress can finish. If they blocked, the stream multiplexer (yamux) would fail them after a few seconds.
 		defer sendQueue{conn}.widen()()
 	}
 	defer f.thaw()
@@ -225,17 +227,17 @@ func (f freezer) hold(ctx context.Context, fail context.CancelCauseFunc, frozen 
 		return
 	}
 	close(frozen)
-	for wait.Sleep(ctx, backlogCheck) == nil {
+	for wait.Sleep(ctx, backlogCheckInterval) == nil {
 		if toInit.isHalfFull() {
 			fail(errBacklog)
 		}
 	}
 }
 
-// limit returns the maximum duration of a pause that begins now. It also returns the error to report if the pause
+// maxDuration returns the maximum duration of a pause that begins now. It also returns the error to report if the pause
 // exceeds that duration.
-func (f freezer) limit() (time.Duration, error) {
-	if f.procs.earlyInit {
+func (f freezer) maxDuration() (time.Duration, error) {
+	if f.procs.oldInit {
 		limit := (f.lease.end() - task.FenceAhead - fence.Boottime()) / 2
 		return limit, fmt.Errorf("%w: an earlier release of ECS has started the task, so it can be paused for only %s, which was not enough: delete files, or use a new task",
 			runtime.ErrCannotSave, limit.Round(time.Second))
@@ -244,10 +246,10 @@ func (f freezer) limit() (time.Duration, error) {
 }
 
 func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
-	ctx, cancel := context.WithTimeout(ctx, pauseWithin)
+	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
-	// Wait until the container's init has read its queued messages. Otherwise back-to-back pauses could keep init from
-	// ever reading them.
+	// Wait until ecs-init has read its queued messages. Otherwise back-to-back pauses could keep ecs-init from ever
+	// reading them.
 	err := toInit.awaitEmpty(ctx)
 	if err == nil {
 		err = os.WriteFile(f.dir.pausedFile(), nil, 0o600)
@@ -259,21 +261,23 @@ func (f freezer) freeze(ctx context.Context, toInit sendQueue) error {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return errRestless
+		return errFreezeTimeout
 	}
 	return fmt.Errorf("%w: its node cannot pause it: %w", runtime.ErrCannotSave, err)
 }
 
 // thaw unfreezes a container that the agent has frozen, even if the agent has restarted since. In two cases it kills
-// the container first. One is that the pause was meant to end the container (see makeFinal). The other is that the
-// container's lease has ended during the freeze. Without the kill, that program would run for a moment before ecs-init
-// ends it.
+// the container first:
+//
+//   - The pause was meant to end the container (see setKillAtEnd).
+//   - The container's lease has ended during the freeze. Without the kill, the program would run for a moment before
+//     ecs-init ends it.
 func (f freezer) thaw() {
 	if !f.dir.isPaused() {
 		return
 	}
 	var err error
-	if f.pause.isFinal() || fence.Boottime() >= f.lease.end()-task.OuterFenceAhead {
+	if f.pause.killsAtEnd() || fence.Boottime() >= f.lease.end()-task.OuterFenceAhead {
 		ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 		defer cancel()
 		err = cgroup.Kill(ctx, f.procs.cgroup)

@@ -23,7 +23,7 @@ type processes struct {
 	cgroup      string        // empty if it is not known
 	cpuBefore   time.Duration // see countCPU
 	startWeight int64         // the CPU weight for StartMilliCPU; 0 if it is not known
-	earlyInit   bool          // the opposite of Record.LongPauses
+	oldInit     bool          // the opposite of Record.LongPauses
 }
 
 func (p *processes) id() string     { return p.backend.Record().Container }
@@ -36,7 +36,7 @@ func (p *processes) String() string { return ShortID(p.id()) }
 func (p *processes) record() Record {
 	r := p.backend.Record()
 	r.Nonce, r.Cgroup, r.CPU, r.StartWeight = p.nonce, p.cgroup, p.cpuBefore, p.startWeight
-	r.LongPauses = !p.earlyInit
+	r.LongPauses = !p.oldInit
 	return r
 }
 

@@ -102,7 +102,7 @@ func (m *Manager) unclaimed(found []Summary, keep func(task.AttemptID) bool) (id
 				continue
 			}
 			if !known && recorded == nil && err == nil {
-				recorded, err = m.cfg.Dirs.owners(keep)
+				recorded, err = m.cfg.Dirs.attemptsByContainer(keep)
 			}
 			if !known && err != nil {
 				continue

@@ -29,28 +29,28 @@ type Record struct {
 	// CPU is the processor time that the container used before its program started.
 	CPU    time.Duration `json:"cpu,omitempty"`
 	GVisor bool          `json:"gvisor,omitempty"`
-	// The next three fields are set for a container that the agent started without Docker. Such a container copies the
-	// configuration of a Docker container, which is called its reference container.
-	//
-	// Direct is the path of the container's own directory. Reference identifies the reference container. A reference
-	// container runs no task, but has a made-up attempt ID, and Reference is the Task field of that ID. StopSignal is
-	// the stop signal that the image specifies.
-	Direct     string `json:"direct,omitempty"`
-	Reference  string `json:"template,omitempty"`
+	// Direct is set for a container that the agent started without Docker. It is the path of the directory that package
+	// direct has made for the container.
+	Direct string `json:"direct,omitempty"`
+	// Reference identifies the reference container, which is the Docker container whose configuration was copied to
+	// start this container without Docker. A reference container has a made-up attempt ID, and Reference is the Task
+	// field of that ID.
+	Reference string `json:"template,omitempty"`
+	// StopSignal is the stop signal that the image specifies.
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
-	// SharedReference is set instead of Reference if this container's configuration was copied from a container with a
-	// different image. This protects against a downgrade. An earlier release of the agent assumes that the two images
-	// are the same, so it would save this container's files on top of the wrong image. Because Reference is empty, such
-	// a save fails instead.
+	// SharedReference is set instead of Reference if the reference container has a different image than this container.
+	// The separate field protects against a downgrade. An earlier release of the agent assumes that both containers
+	// have the same image, so it would save this container's files on top of the wrong image. Because Reference is
+	// empty, such a save fails instead.
 	SharedReference string `json:"shared_template,omitempty"`
 	// StartWeight is the cgroup CPU weight that the container had while it was starting. It can be higher than the
 	// program's own weight, so that the start is fast (see StartMilliCPU).
 	StartWeight int64 `json:"start_weight,omitempty"`
-	// LongPauses is true if the container's version of ecs-init allows it to stay frozen for longer than one lease. The
-	// agent keeps renewing the lease of a frozen container, but ecs-init cannot read the renewals until it is thawed.
-	// The current version then reads them before it checks the lease. Earlier versions check the lease first, find it
-	// expired, and end the program.
+	// LongPauses is true if the container may stay frozen for longer than one lease, which depends on its version of
+	// ecs-init. The agent keeps renewing the lease of a frozen container, but ecs-init cannot read the renewals until
+	// it is thawed. The current version then reads them before it checks the lease. Earlier versions check the lease
+	// first, find it expired, and end the program.
 	LongPauses bool `json:"long_pauses,omitempty"`
 	// Hosts is the state of the task's allowlist of network hosts. It is nil until the list has been changed, or a
 	// connection has been refused because of it.
@@ -64,18 +64,18 @@ type Port struct {
 	Bridge  int        `json:"bridge"`
 }
 
-// owners maps each container's ID to the attempt that the container belongs to. It reads only the records of the
-// attempts for which keep returns true. It skips a damaged record silently, because Manager.Adopt logs the damage. If a
-// record can't be read for another reason, owners returns an error.
-func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
+// attemptsByContainer maps each container's ID to the attempt that the container belongs to. It reads only the records
+// of the attempts for which keep returns true. It skips a damaged record silently, because Manager.Adopt logs the
+// damage. It returns an error if a record can't be read for another reason.
+func (h *Dirs) attemptsByContainer(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
 	found := map[string]task.AttemptID{}
 	_, err := h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
 	return found, err
 }
 
 // References returns the IDs of the reference containers that attempts depend on. A reference container is a Docker
-// container whose configuration was copied to start an attempt's container. Only the attempts for which keep returns
-// true count. The result is nil if a record is damaged or unreadable, because the set could then be incomplete.
+// container whose configuration was copied to start an attempt's container. An attempt counts only if keep returns true
+// for it. The result is nil if a record is damaged or unreadable, because the set could then be incomplete.
 func (h *Dirs) References(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
 	add := func(_ task.AttemptID, r Record) { found[cmp.Or(r.Reference, r.SharedReference)] = true }
@@ -103,7 +103,7 @@ func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID
 	}
 	for _, e := range entries {
 		t, ok := AttemptIDOfDir(e.Name())
-		if !ok || !strings.HasSuffix(e.Name(), recordEnd) || !keep(t) {
+		if !ok || !strings.HasSuffix(e.Name(), recordSuffix) || !keep(t) {
 			continue
 		}
 		r, gone := readRecord(filepath.Join(h.root, e.Name()))
@@ -122,13 +122,13 @@ func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID
 // errDamaged means that a record's content is invalid, so reading the record again would not help.
 var errDamaged = errors.New("the record is damaged")
 
-// checksumMember starts the last JSON field of a record. That field holds the checksum of all the text before it.
+// checksumField starts the last JSON field of a record. That field holds the checksum of all the text before it.
 // Earlier releases ignore the field and do not write it.
-const checksumMember = `,"crc32c":`
+const checksumField = `,"crc32c":`
 
-// sealRecord takes a JSON object without its closing brace, and appends the checksum field and the brace.
-func sealRecord(text []byte) []byte {
-	return fmt.Appendf(nil, "%s%s%d}", text, checksumMember, crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
+// withChecksum takes a JSON object without its closing brace, and appends the checksum field and the brace.
+func withChecksum(text []byte) []byte {
+	return fmt.Appendf(nil, "%s%s%d}", text, checksumField, crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
 }
 
 func readRecord(path string) (r Record, err error) {
@@ -136,7 +136,7 @@ func readRecord(path string) (r Record, err error) {
 	if err != nil {
 		return Record{}, err
 	}
-	if at := bytes.LastIndex(text, []byte(checksumMember)); at >= 0 && !bytes.Equal(text, sealRecord(text[:at])) {
+	if at := bytes.LastIndex(text, []byte(checksumField)); at >= 0 && !bytes.Equal(text, withChecksum(text[:at])) {
 		return Record{}, fmt.Errorf("%w: its checksum does not match", errDamaged)
 	}
 	if err := json.Unmarshal(text, &r); err != nil {
@@ -165,23 +165,23 @@ func (h *Dirs) list() (map[task.AttemptID]Dir, error) {
 	entries, err := os.ReadDir(h.root)
 	found, paths := map[task.AttemptID]Dir{}, map[string]string{}
 	for _, e := range entries {
-		if t, ok := AttemptIDOfDir(e.Name()); ok && strings.HasSuffix(e.Name(), recordEnd) {
+		if t, ok := AttemptIDOfDir(e.Name()); ok && strings.HasSuffix(e.Name(), recordSuffix) {
 			found[t] = Dir{record: filepath.Join(h.root, e.Name())}
-		} else if ok && !strings.HasSuffix(e.Name(), historyEnd) {
-			paths[suffixOf(e.Name())] = filepath.Join(h.root, e.Name())
+		} else if ok && !strings.HasSuffix(e.Name(), historySuffix) {
+			paths[randomPartOf(e.Name())] = filepath.Join(h.root, e.Name())
 		}
 	}
 	for t, dir := range found {
-		found[t] = Dir{paths[suffixOf(dir.record)], dir.record}
+		found[t] = Dir{paths[randomPartOf(dir.record)], dir.record}
 	}
 	return found, err
 }
 
-// forget removes all existing records of attempt t. They are left over from the attempt's earlier containers.
-func (h *Dirs) forget(t task.AttemptID) error {
+// removeRecords removes all existing records of attempt t. They are left over from the attempt's earlier containers.
+func (h *Dirs) removeRecords(t task.AttemptID) error {
 	names, err := NamesOf(h.root, t)
 	for _, name := range names {
-		if !strings.HasSuffix(name, recordEnd) {
+		if !strings.HasSuffix(name, recordSuffix) {
 			continue
 		}
 		if gone := os.Remove(filepath.Join(h.root, name)); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
@@ -195,7 +195,7 @@ func (h *Dirs) forget(t task.AttemptID) error {
 func (h Dir) write(r Record) error {
 	text, err := json.Marshal(r)
 	if err == nil {
-		err = atomicfile.Write(h.record, sealRecord(text[:len(text)-1]), 0o600)
+		err = atomicfile.Write(h.record, withChecksum(text[:len(text)-1]), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the container's record: %w", err)

@@ -20,7 +20,7 @@ import (
 type listedDriver struct {
 	Driver
 	containers []Summary
-	refusal    error // If refusal is set, Remove fails with this error.
+	removeErr  error // If removeErr is set, Remove fails with this error.
 }
 
 func (d *listedDriver) List(context.Context) (containers, references []Summary, err error) {
@@ -28,10 +28,10 @@ func (d *listedDriver) List(context.Context) (containers, references []Summary, 
 }
 
 func (d *listedDriver) Remove(_ context.Context, id string) error {
-	if d.refusal == nil {
+	if d.removeErr == nil {
 		d.containers = slices.DeleteFunc(d.containers, func(c Summary) bool { return c.ID == id })
 	}
-	return d.refusal
+	return d.removeErr
 }
 
 // An attempt's record is the file that describes its container. If that file is damaged or missing, Adopt must remove
@@ -40,9 +40,10 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	mine, other := task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "t", Attempt: 2, Epoch: 2}
 	for _, kind := range []string{"cut", "deleted"} {
 		var log bytes.Buffer
-		driver := &listedDriver{containers: []Summary{{ID: "m", AttemptID: mine}, {ID: "o", AttemptID: other}}, refusal: errors.New("busy")}
+		driver := &listedDriver{containers: []Summary{{ID: "m", AttemptID: mine}, {ID: "o", AttemptID: other}},
+			removeErr: errors.New("busy")}
 		m := NewManager(Config{Driver: driver, Dirs: NewDirs(t.TempDir(), ""), Log: slog.New(slog.NewTextHandler(&log, nil))})
-		path := filepath.Join(m.cfg.Dirs.root, DirPrefix(mine)+"1"+recordEnd)
+		path := filepath.Join(m.cfg.Dirs.root, DirPrefix(mine)+"1"+recordSuffix)
 		if kind == "cut" {
 			if err := os.WriteFile(path, []byte(`{"contai`), 0o600); err != nil {
 				t.Fatal(err)
@@ -51,7 +52,7 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 		if _, err := m.Adopt(t.Context(), runtime.Adoption{AttemptID: mine}); err == nil || errors.Is(err, runtime.ErrGone) {
 			t.Errorf("%s: got %v while the container can't be removed, want another error", kind, err)
 		}
-		driver.refusal = nil
+		driver.removeErr = nil
 		_, err := m.Adopt(t.Context(), runtime.Adoption{AttemptID: mine})
 		if !errors.Is(err, runtime.ErrGone) || len(driver.containers) != 1 || driver.containers[0].ID != "o" {
 			t.Errorf("%s: got %v with the containers %v, want ErrGone and only the other attempt's", kind, err, driver.containers)
@@ -62,9 +63,9 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
-// Only an attempt's Record, a file on disk, says which warm container the attempt was given. If that file is missing,
-// the attempt might be running in any warm container from before the agent's restart. Manager.Adopt must remove each
-// such container, unless the Record of another attempt names it.
+// Only an attempt's record file says which warm container the attempt was given. If that file is missing, the attempt
+// might be running in any warm container from before the agent's restart. Manager.Adopt must remove each such
+// container, unless the Record of another attempt names it.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -72,7 +73,8 @@ func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	driver := &listedDriver{containers: []Summary{warm("mine"), warm("recorded"), warm("new")}}
 	m := NewManager(Config{Driver: driver, Dirs: NewDirs(t.TempDir(), "")})
 	m.owners.bind(warm("new").AttemptID, task.AttemptID{})
-	other := Dir{record: filepath.Join(m.cfg.Dirs.root, DirPrefix(task.AttemptID{Task: "other", Attempt: 1, Epoch: 2})+"1"+recordEnd)}
+	other := Dir{record: filepath.Join(m.cfg.Dirs.root,
+		DirPrefix(task.AttemptID{Task: "other", Attempt: 1, Epoch: 2})+"1"+recordSuffix)}
 	if err := other.write(Record{Container: "recorded"}); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +95,8 @@ func TestWarmContainerReplacesTheRecordOfAnEarlierOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	given, err := h.assign(warm.Dir, mine)
-	if got, _ := filepath.Glob(filepath.Join(h.root, DirPrefix(mine)+"*"+recordEnd)); err != nil || !slices.Equal(got, []string{given.record}) {
+	if got, _ := filepath.Glob(filepath.Join(h.root, DirPrefix(mine)+"*"+recordSuffix)); err != nil ||
+		!slices.Equal(got, []string{given.record}) {
 		t.Errorf("got the records %v and %v, want only %s", got, err, given.record)
 	}
 }
@@ -132,9 +135,10 @@ func TestNoChangedBitAltersARecord(t *testing.T) {
 func TestFindSeesChangesSinceItsListing(t *testing.T) {
 	dirs, id := NewDirs(t.TempDir(), ""), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
 	for _, number := range []string{"1", "2", "3"} {
-		// This imitates a container that was started in advance and later given to an attempt. Its directory keeps the
-		// original name ("parked-..."), and only its record file is named after the attempt.
-		want := Dir{filepath.Join(dirs.root, "parked-x.0.0."+number), filepath.Join(dirs.root, DirPrefix(id)+number+recordEnd)}
+		// This imitates a warm container that was given to an attempt. Its directory keeps the original name
+		// ("parked-..."), and only its record file is named after the attempt.
+		want := Dir{filepath.Join(dirs.root, "parked-x.0.0."+number),
+			filepath.Join(dirs.root, DirPrefix(id)+number+recordSuffix)}
 		if err := errors.Join(os.Mkdir(want.Path, 0o700), want.write(Record{Container: number})); err != nil {
 			t.Fatal(err)
 		}

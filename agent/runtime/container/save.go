@@ -29,7 +29,7 @@ type saver struct {
 	dir     Dir
 	life    *Lifetime
 	stopped <-chan struct{} // stopped is closed by the container's first Kill or Remove.
-	// ended is closed when the container's init has reported the program's end, or can no longer be reached.
+	// ended is closed when ecs-init has reported the program's end, or can no longer be reached.
 	ended <-chan struct{}
 }
 
@@ -66,9 +66,11 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 //
 // Layer.Content is set to the layer's chain ID, a hash that also covers all lower layers (see the OCI image
 // specification). The layer's own digest is not enough, because the unpacked directory can depend on the lower layers
-// in two ways. First, BuildKit marks new directories as opaque. On top of different lower layers, such a directory
-// would hide what those layers have at its path. Second, if a layer's tar omits a parent directory, containerd copies
-// that directory's permissions from the lower layers.
+// in two ways:
+//
+//   - BuildKit marks new directories as opaque. On top of different lower layers, such a directory would hide what
+//     those layers have at its path.
+//   - If a layer's tar omits a parent directory, containerd copies that directory's permissions from the lower layers.
 func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 	if len(diffIDs) != len(dirs) {
 		return nil
@@ -84,7 +86,7 @@ func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 
 // WriteBase implements runtime.Saver.
 func (s saver) WriteBase(ctx context.Context, to io.Writer) error {
-	return s.writeImage(ctx, to, savewriter.Source{Omit: generated})
+	return s.writeImage(ctx, to, savewriter.Source{Omit: generatedPaths})
 }
 
 // WriteLayer implements runtime.Saver.
@@ -118,7 +120,7 @@ func (s saver) writeImage(ctx context.Context, to io.Writer, from savewriter.Sou
 			return err
 		}
 		from.UserXattr = layers.UserXattr()
-		if from.UIDs, from.GIDs, err = files.owners(); err != nil {
+		if from.UIDs, from.GIDs, err = files.idMaps(); err != nil {
 			return err
 		}
 		if from.Unpacked != nil {
@@ -136,7 +138,8 @@ func (s saver) writeImage(ctx context.Context, to io.Writer, from savewriter.Sou
 func (s saver) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	return s.rest.unchanged(activityOf(s.procs, s.freezer.helper, q.Saved), func() (same bool) {
 		err := s.whileRunning(ctx, func(ctx context.Context) error {
-			same = savewriter.Container{History: s.dir.history(), Touched: touched, Open: s.open}.Unchanged(ctx, q)
+			same = savewriter.Container{History: s.dir.history(), Touched: dirsChangedByStart,
+				Open: s.open}.Unchanged(ctx, q)
 			return nil
 		})
 		return same && err == nil
@@ -145,25 +148,26 @@ func (s saver) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 
 // WriteChanges implements runtime.Saver.
 func (s saver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveRequest) (runtime.Changes, error) {
-	return s.save(ctx, to, q, s.freezer.during)
+	return s.save(ctx, to, q, s.freezer.whileFrozen)
 }
 
 // save writes the files that the container has changed. For some of its steps, the container's processes must be
-// frozen. save passes each such step to the function frozen, which must keep the processes frozen while it runs the
-// step. After the last such step, save can finish even if the container ends.
-func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, frozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
+// frozen. save passes each such step to whileFrozen, which must keep the processes frozen while it runs the step. After
+// the last such step, save can finish even if the container ends.
+func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest,
+	whileFrozen func(context.Context, func(context.Context) error) error) (c runtime.Changes, err error) {
 	files := savewriter.Container{History: s.dir.history(), Open: s.open, Running: s.whileRunning}
 	files.Frozen = func(ctx context.Context, do func(context.Context) error) error {
 		return s.whileRunning(ctx, func(ctx context.Context) error {
-			return frozen(ctx, func(ctx context.Context) error {
+			return whileFrozen(ctx, func(ctx context.Context) error {
 				c.Freeze = int64(fence.Boottime())
 				return do(ctx)
 			})
 		})
 	}
 	c.Layers, err = files.Save(ctx, to, q)
-	// The history is a directory with the file lists of earlier saves. If the container was removed during this save,
-	// Save may have created that directory again, so it is removed here.
+	// If the container was removed during this save, files.Save may have created the container's history directory
+	// again. Remove that directory, which holds the file lists of earlier saves.
 	if wait.IsClosed(s.stopped) {
 		_ = os.RemoveAll(string(files.History)) // If the removal fails, Dirs.Sweep retries it.
 	}
@@ -172,20 +176,20 @@ func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest, fr
 
 // Suspend implements runtime.Saver.
 func (s saver) Suspend(ctx context.Context, to io.Writer, q runtime.SaveRequest, confirm func(runtime.Changes) error, ending func()) error {
-	var final bool
+	var killAtEnd bool
 	err := s.whileRunning(ctx, func(ctx context.Context) error {
-		return s.freezer.during(ctx, func(ctx context.Context) error {
+		return s.freezer.whileFrozen(ctx, func(ctx context.Context) error {
 			changes, err := s.save(ctx, to, q, func(ctx context.Context, do func(context.Context) error) error { return do(ctx) })
-			if err = cmp.Or(err, s.freezer.check(ctx)); err == nil {
+			if err = cmp.Or(err, s.freezer.checkFrozen(ctx)); err == nil {
 				err = confirm(changes)
 			}
-			if err = cmp.Or(err, s.freezer.check(ctx)); err == nil {
-				final = s.freezer.pause.makeFinal(ctx, ending)
+			if err = cmp.Or(err, s.freezer.checkFrozen(ctx)); err == nil {
+				killAtEnd = s.freezer.pause.setKillAtEnd(ctx, ending)
 			}
 			return err
 		})
 	})
-	if final {
+	if killAtEnd {
 		return nil
 	}
 	return err
@@ -202,7 +206,7 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	if err != nil {
 		return from, err
 	}
-	if from.UIDs, from.GIDs, err = files.owners(); err != nil {
+	if from.UIDs, from.GIDs, err = files.idMaps(); err != nil {
 		return from, err
 	}
 	if from.Volumes, from.Omit, err = files.otherMounts(s.dir); err != nil {
@@ -244,10 +248,10 @@ func (s saver) whileRunning(ctx context.Context, do func(context.Context) error)
 	switch {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w: the agent of its node does not run as root: an operator has to start it as root", runtime.ErrCannotSave)
-	// If /tmp is empty when a container starts, gVisor may keep later files of /tmp in its own memory, where the agent
-	// can't read them. Earlier releases did not prevent that (see initwire.GVisorWorkdir), so a gVisor container that
-	// such a release has started can't be saved.
-	case s.procs.earlyInit && s.procs.inGVisor():
+	// A gVisor container that an earlier release has started can't be saved. If /tmp is empty when a container starts,
+	// gVisor may keep the files that are later written to /tmp in its own memory. The agent can't read them there. Only
+	// newer releases prevent this, by creating initwire.GVisorWorkdir in /tmp.
+	case s.procs.oldInit && s.procs.inGVisor():
 		return fmt.Errorf("%w: an earlier release of ECS has started it in gVisor, which may hide the files in /tmp: use a new task", runtime.ErrCannotSave)
 	case s.procs.cgroup == "":
 		return fmt.Errorf("%w: the agent of its node cannot see the cgroups of containers", runtime.ErrCannotSave)

@@ -15,7 +15,7 @@ import (
 	"ecs/internal/wait"
 )
 
-// initTimeout is how long a started container's init process (its PID 1) may take to connect to the agent.
+// initTimeout is how long the ecs-init of a started container may take to connect to the agent.
 const initTimeout = 30 * time.Second
 
 // Start implements runtime.Container.
@@ -44,8 +44,8 @@ func (c *container) Start(ctx context.Context) error {
 	return nil
 }
 
-// start starts the container, and then its program. The program must not outlive its lease, so it starts only after two
-// processes are ready to enforce the lease: init (the container's PID 1) and the fence on the host.
+// start starts the container, and then its program. The program must not outlive its lease, so it starts only after
+// both ecs-init and the fence are ready to enforce the lease.
 func (c *container) start(ctx context.Context) (phase, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -65,13 +65,13 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	if err != nil {
 		return after, err
 	}
-	if err := c.checkAllowed(ctx); err != nil {
+	if err := c.prepareProgram(ctx); err != nil {
 		l.conn.Close()
-		return maybeRunning, runtime.NotStarted{Err: err}
+		return initMayRun, runtime.NotStarted{Err: err}
 	}
 	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
 		l.close()
-		// Init has received at most a part of the start request, so the program cannot start. The returned phase is
+		// ecs-init has received at most a part of the start request, so the program cannot start. The returned phase is
 		// "running" nevertheless, because that phase begins as soon as the agent tries to send the request.
 		return running, runtime.NotStarted{Err: err}
 	}
@@ -79,7 +79,7 @@ func (c *container) start(ctx context.Context) (phase, error) {
 }
 
 // startInit starts the container without the task's program, writes the container's record, and registers the container
-// with the fence. It returns the connection to init, which then waits for a start request.
+// with the fence. It returns the connection to ecs-init, which then waits for a start request.
 func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	listener, err := listenForInit(c.dir.Path)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 	} else if mayRun && context.Cause(ctx) == errKilled && !errors.Is(err, errKilled) {
 		err = errors.Join(err, errKilled)
 	}
-	listener.close() // Init connects only once during the start, so the listener is no longer needed.
+	listener.close() // ecs-init connects only once during the start, so the listener is no longer needed.
 	if err != nil && ctx.Err() == nil {
 		c.startFailed(err)
 	}
@@ -107,11 +107,11 @@ func (c *container) startInit(ctx context.Context) (*initConn, phase, error) {
 			l.conn.Close()
 		}
 	}
-	return l, maybeRunning, err
+	return l, initMayRun, err
 }
 
-// awaitInit waits for the container's init process to connect to the agent. If the container exits first, the returned
-// error includes the container's exit code.
+// awaitInit waits for ecs-init to connect to the agent. If the container exits first, the returned error includes the
+// container's exit code.
 func (c *container) awaitInit(ctx context.Context, listener *initListener) (*initConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, initTimeout, ErrSilentInit)
 	defer cancel()
@@ -120,7 +120,7 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 	c.life.Go(func() {
 		c.judge.watch(c.life)
 		if c.life.Err() == nil {
-			// This aborts the accept call below. It has no effect if init has already connected.
+			// This aborts the accept call below. It has no effect if ecs-init has already connected.
 			fail(fmt.Errorf("its init has ended: %w", c.judge.end))
 		}
 	})
@@ -147,21 +147,24 @@ func (c *container) recordAndFence(ctx context.Context) error {
 	return c.lease.addToFence(ctx)
 }
 
-// checkAllowed checks that the program may still start, because starting the container may have taken a long time. It
-// then prepares the container: it provides the input files and ecs-helper, restores hard links, and starts the
-// allowlist proxy. It also resets the CPU weight, which was raised to speed up the container's start.
-func (c *container) checkAllowed(ctx context.Context) error {
+// prepareProgram does the last steps before the program starts:
+//
+//  1. It checks that the program may still start, because starting the container may have taken a long time.
+//  2. It provides the input files and ecs-helper, and restores the hard links of a sandbox's saved files.
+//  3. It starts the allowlist proxy.
+//  4. It resets the CPU weight, which was raised to speed up the container's start.
+func (c *container) prepareProgram(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
 			return err
 		}
 	}
 	if c.tar != "" {
-		if err := c.dir.giveTar(c.tar); err != nil {
+		if err := c.dir.linkTar(c.tar); err != nil {
 			return err
 		}
 	}
-	if c.idle {
+	if c.isSandbox {
 		if err := c.restoreFiles(ctx); err != nil {
 			return err
 		}
@@ -176,14 +179,14 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	if err := c.weight.lower(); err != nil {
 		return err
 	}
-	if c.idle {
+	if c.isSandbox {
 		c.weight.boost()
 	}
 	return context.Cause(ctx)
 }
 
-// finalRequest returns the start request for init, with the current end of the lease and the OOM score filled in. The
-// score cannot be computed earlier, because it depends on the container's cgroup, which is known only once the
+// finalRequest returns the start request for ecs-init, with the current end of the lease and the OOM score filled in.
+// The score cannot be computed earlier, because it depends on the container's cgroup, which is known only once the
 // container runs.
 func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	c.request.Lease = c.lease.end() - task.FenceAhead
@@ -193,15 +196,15 @@ func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	return request
 }
 
-// awaitProgram waits until the container's init process reports that the program is running or could not be started.
-// The start request must already have been sent to init.
+// awaitProgram waits until ecs-init reports that the program is running or could not be started. The start request must
+// already have been sent.
 func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
-	told := c.request.Lease
+	sentEnd := c.request.Lease
 	c.request = nil // The request holds files and input, which may be large and can be freed now.
 	c.link.conn.Store(l)
 	c.link.input.attach(l)
-	// If the lease was renewed after the start request was built, tell init the new expiry time.
-	if end := c.lease.end() - task.FenceAhead; end > told {
+	// If the lease was renewed after the start request was built, tell ecs-init the new expiry time.
+	if end := c.lease.end() - task.FenceAhead; end > sentEnd {
 		l.renew(end)
 	}
 	c.life.Go(func() { c.link.follow(l) })
@@ -210,7 +213,7 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 	}
 	if c.tar != "" {
 		// A failure is only logged, because the tar of input files is removed with the container anyway.
-		if err := c.dir.dropTar(); err != nil {
+		if err := c.dir.removeTar(); err != nil {
 			c.log.Warn("could not remove the files that were sent", "container", c.procs.String(), "err", err)
 		}
 	}
@@ -221,8 +224,8 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 }
 
 // resumeAdopted takes the place of Start for a container that an earlier agent process has started. It registers the
-// container with the fence and reconnects to init. It succeeds even if the container has already exited and init is
-// gone. Wait then returns whatever can still be found out about the exit.
+// container with the fence and reconnects to ecs-init. It succeeds even if the container has already exited. Wait then
+// returns whatever can still be found out about the exit.
 func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) error {
 	c.lease.begin()
 	// A failure to register with the fence does not matter if the container has already ended.

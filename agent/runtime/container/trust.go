@@ -14,10 +14,10 @@ import (
 	"ecs/internal/task"
 )
 
-// wgetSettings is the name of a configuration file for wget that the agent puts into a container, in initwire.Dir. The
-// file makes wget trust the certificate authority with which the agent's proxy intercepts HTTPS requests. It is needed
-// because Debian's wget ignores the environment variables in bundleVariables.
-const wgetSettings = "wgetrc"
+// wgetConfigName is the name of a configuration file for wget that the agent puts into a container, in initwire.Dir.
+// The file makes wget trust the certificate authority with which the agent's proxy intercepts HTTPS requests. It is
+// needed because Debian's wget ignores the environment variables in bundleVariables.
+const wgetConfigName = "wgetrc"
 
 // bundleVariables are the environment variables that name a file of trusted certificate authorities. OpenSSL and Go
 // read the first variable. The other variables belong to individual programs and libraries.
@@ -28,45 +28,44 @@ var bundleVariables = []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINF
 // which the agent's proxy uses to intercept HTTPS requests.
 //
 // A variable in env may already name a file of trusted CAs. withTrust then points the variable to a copy of that file.
-// ecs-init makes the copy later, and adds the task's CA to it. The second result lists the files to copy, for
-// initwire.StartRequest.Bundles.
-func withTrust(env []string) (_, own []string) {
+// ecs-init makes the copy later, and adds the task's CA to it. toCopy lists the files that ecs-init has to copy
+// (initwire.StartRequest.Bundles).
+func withTrust(env []string) (_, toCopy []string) {
 	var set []string
 	for _, name := range bundleVariables {
 		bundle := path.Join(initwire.Dir, initwire.Bundle)
 		// Most programs get one file with both the node's root certificates and the proxy's certificate authority.
-		// Node.js gets only the latter. It adds the file to its built-in root certificates, and would parse the larger
-		// file at each start for no gain.
+		// Node.js gets a file with only the certificate authority, because it adds the file to its built-in root
+		// certificates. Parsing the larger file at each start would gain it nothing.
 		if name == "NODE_EXTRA_CA_CERTS" {
 			bundle = path.Join(initwire.Dir, initwire.Authority)
 		}
 		for _, e := range env {
 			if file, ok := strings.CutPrefix(e, name+"="); ok && file != "" {
-				if !slices.Contains(own, file) {
-					own = append(own, file)
+				if !slices.Contains(toCopy, file) {
+					toCopy = append(toCopy, file)
 				}
-				bundle = initwire.OwnBundle(slices.Index(own, file))
+				bundle = initwire.OwnBundle(slices.Index(toCopy, file))
 			}
 		}
 		set = append(set, name+"="+bundle)
 	}
 	if !task.SetsVariable(env, "SYSTEM_WGETRC") {
-		set = append(set, "SYSTEM_WGETRC="+path.Join(initwire.Dir, wgetSettings))
+		set = append(set, "SYSTEM_WGETRC="+path.Join(initwire.Dir, wgetConfigName))
 	}
-	return task.WithVariables(env, set), own
+	return task.WithVariables(env, set), toCopy
 }
 
-// giveTrust makes a container's programs trust the certificate authority with which the proxy p intercepts their HTTPS
-// requests (see withTrust). It writes the certificate files and a settings file for wget. They go into the directory
-// that is mounted in the container at initwire.Dir, so they never become part of an image that is saved from the
-// container.
-func (h Dir) giveTrust(p *allowlist.Proxy) error {
+// writeTrustFiles writes the certificate files and the wget configuration that the variables of withTrust point to.
+// These files make programs trust the certificate authority with which the proxy p intercepts HTTPS requests. The files
+// go into the directory that is mounted at initwire.Dir, so they never become part of a saved image.
+func (h Dir) writeTrustFiles(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {
 		return err
 	}
 	for name, content := range map[string][]byte{initwire.Authority: authority, initwire.Bundle: slices.Concat(authority, roots),
-		wgetSettings: []byte("ca_certificate = " + path.Join(initwire.Dir, initwire.Authority) + "\n")} {
+		wgetConfigName: []byte("ca_certificate = " + path.Join(initwire.Dir, initwire.Authority) + "\n")} {
 		err = errors.Join(err, atomicfile.Write(filepath.Join(h.Path, name), content, 0o644))
 	}
 	if err != nil {

@@ -49,5 +49,5 @@ func (f fileSystem) canMountAt(name string) bool {
 // isGenerated reports whether a path lies in a top-level directory that is created anew for every container.
 func isGenerated(name string) bool {
 	top, _, _ := strings.Cut(path.Join("/", name)[1:], "/")
-	return slices.Contains(generated, top)
+	return slices.Contains(generatedPaths, top)
 }

@@ -238,13 +238,13 @@ func (b *warmState) claim() (usable, first bool) {
 func (c *container) startWarm(ctx context.Context) (phase, error) {
 	l := c.warm.takeConn()
 	if l == nil {
-		return maybeRunning, runtime.ErrWarmGone
+		return initMayRun, runtime.ErrWarmGone
 	}
 	c.lease.begin()
 	c.procs.countCPU() // init has used more processor time since it started, to renew its lease
 	err := c.lease.updateFence(ctx)
 	if err == nil {
-		if err = c.checkAllowed(ctx); err != nil {
+		if err = c.prepareProgram(ctx); err != nil {
 			err = runtime.NotStarted{Err: err}
 		}
 	}
@@ -254,7 +254,7 @@ func (c *container) startWarm(ctx context.Context) (phase, error) {
 	}
 	if err != nil {
 		c.link.disconnect(l)
-		return maybeRunning, err
+		return initMayRun, err
 	}
 	return running, c.awaitProgram(ctx, l)
 }

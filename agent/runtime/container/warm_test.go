@@ -26,7 +26,7 @@ func TestUnreadableRecords(t *testing.T) {
 	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
 	homeOf := func(tok task.AttemptID) Dir {
 		path := r.cfg.Dirs.root + "/" + DirPrefix(tok) + string(tok.Task)
-		return Dir{path, path + recordEnd}
+		return Dir{path, path + recordSuffix}
 	}
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -43,11 +43,11 @@ func TestUnreadableRecords(t *testing.T) {
 	if err := homeOf(mine).write(Record{Container: "p1"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(homeOf(other).Path+recordEnd, nil, 0o600); err != nil {
+	if err := os.WriteFile(homeOf(other).Path+recordSuffix, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	expect("another's record is empty", false, "p2", "o")
-	if err := os.Truncate(homeOf(mine).Path+recordEnd, 0); err != nil {
+	if err := os.Truncate(homeOf(mine).Path+recordSuffix, 0); err != nil {
 		t.Fatal(err)
 	}
 	expect("the record is empty", false, "p1", "p2", "o")
@@ -58,14 +58,14 @@ func TestUnreadableRecords(t *testing.T) {
 	if err := r.cfg.Dirs.Sweep(claims); err != nil {
 		t.Error(err)
 	}
-	if _, err := os.Stat(homeOf(other).Path + recordEnd); err == nil {
+	if _, err := os.Stat(homeOf(other).Path + recordSuffix); err == nil {
 		t.Error("the other attempt's record is left")
 	}
 }
 
-// A pre-started (warm) container has a directory on the host. The directory is mounted in the container, so it is not
-// renamed when the container is given to an attempt. Despite the old name, Dirs must treat it as the attempt's
-// directory when it looks up or cleans up directories.
+// A warm container has a directory on the host. The directory is mounted in the container, so it is not renamed when
+// the container is given to an attempt. Despite the old name, Dirs must treat it as the attempt's directory when it
+// looks up or cleans up directories.
 func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	h := NewDirs(t.TempDir(), os.Args[0])
 	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -103,8 +103,8 @@ func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	}
 }
 
-// The Manager remembers which attempt has been given a pre-started (warm) container. Once the agent no longer needs
-// that attempt, the Manager must forget the container and list it for removal.
+// The Manager remembers which attempt has been given a warm container. Once the agent no longer needs that attempt, the
+// Manager must forget the container and list it for removal.
 func TestClaimsEnd(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
@@ -118,9 +118,9 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// Bind gives a warm container to an attempt. If Bind fails, it makes the Manager forget the container, so that the
-// container is removed. Only the first Bind may do that, because after it the container may be in use. So the method
-// warmState.claim, which Bind calls, must report whether it is called for the first time.
+// warmState.claim must report whether it is called for the first time. Bind, which gives a warm container to an
+// attempt, depends on that result. If the first Bind fails, the Manager forgets the container, so that the container is
+// removed. If a later Bind fails, the Manager must keep the container, because the first attempt may be using it.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -136,9 +136,8 @@ func TestFailedBindLeavesNoClaim(t *testing.T) {
 	}
 }
 
-// outerFence is a fake of the fence, the process that kills containers whose lease has ended. It records the calls to
-// Add and counts the calls to Renew.
-type outerFence struct {
+// fakeFence is a Fence that stores the deadlines passed to Add, and counts the calls to Renew.
+type fakeFence struct {
 	Fence
 	adds   []time.Duration
 	answer error
@@ -147,34 +146,35 @@ type outerFence struct {
 	renewals int
 }
 
-func (f *outerFence) Add(_ context.Context, e fence.Entry) error {
+func (f *fakeFence) Add(_ context.Context, e fence.Entry) error {
 	f.adds = append(f.adds, e.Deadline)
 	return f.answer
 }
 
-func (f *outerFence) Holds(string) time.Duration { return f.holds }
+func (f *fakeFence) Holds(string) time.Duration { return f.holds }
 
 func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 	bad := errors.New("bad")
 	for name, tt := range map[string]struct {
-		// lasts is the time from now until the container's new deadline.
-		lasts time.Duration
+		// remaining is the time from now until the container's new deadline.
+		remaining time.Duration
 		// lag is the new deadline minus the last deadline that the fence has confirmed.
 		lag    time.Duration
 		answer error
 		asked  bool
 		want   error
 	}{
-		"as confirmed":     {lasts: time.Hour},
-		"some beats later": {lasts: time.Hour, lag: fenceLag},
-		"much later":       {lasts: time.Hour, lag: fenceLag + 1, asked: true},
-		"near":             {lasts: fencedFor + time.Second, lag: time.Second, asked: true},
-		"unhealthy":        {lasts: time.Hour, lag: time.Hour, asked: true},
-		"refused":          {lasts: time.Hour, lag: time.Hour, answer: bad, asked: true, want: bad},
-		"ended":            {lasts: time.Hour, lag: time.Hour, answer: fence.ErrEnded, asked: true, want: runtime.ErrWarmGone},
+		"as confirmed":     {remaining: time.Hour},
+		"some beats later": {remaining: time.Hour, lag: fenceLag},
+		"much later":       {remaining: time.Hour, lag: fenceLag + 1, asked: true},
+		"near":             {remaining: fencedFor + time.Second, lag: time.Second, asked: true},
+		"unhealthy":        {remaining: time.Hour, lag: time.Hour, asked: true},
+		"refused":          {remaining: time.Hour, lag: time.Hour, answer: bad, asked: true, want: bad},
+		"ended": {remaining: time.Hour, lag: time.Hour, answer: fence.ErrEnded, asked: true,
+			want: runtime.ErrWarmGone},
 	} {
-		end := fence.Boottime() + tt.lasts
-		f := &outerFence{holds: end - tt.lag, answer: tt.answer}
+		end := fence.Boottime() + tt.remaining
+		f := &fakeFence{holds: end - tt.lag, answer: tt.answer}
 		c := fakeContainer(t, fakeBackend{}, f)
 		c.lease.extend(end + task.OuterFenceAhead)
 		if err := c.lease.updateFence(t.Context()); !errors.Is(err, tt.want) {
@@ -186,7 +186,7 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 	}
 }
 
-func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
+func (f *fakeFence) Renew(string, time.Duration) { f.renewals++ }
 
 // A warm container is bound once it has been given to an attempt. From then until Start is called, lease renewals must
 // be sent neither to ecs-init nor to the fence. They would be needless, because Start sends the current lease to both.
@@ -202,7 +202,7 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 		"begins":  {bound: true, phase: starting, told: true},
 		"running": {bound: true, phase: running, told: true},
 	} {
-		f := &outerFence{}
+		f := &fakeFence{}
 		l := newInitConn(nil)
 		c := fakeContainer(t, fakeBackend{}, f)
 		c.warm, c.mu.phase = &warmState{bound: tt.bound}, tt.phase
@@ -219,8 +219,8 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	ours, theirs := connect(t)
 	l := newInitConn(ours)
-	// A pre-started container is connected before it gets a task, so the connection's writer is already running when
-	// the start request is sent.
+	// A warm container is connected before it gets a task, so the connection's writer is already running when the start
+	// request is sent.
 	go l.write()
 	ctx, cancel := context.WithCancel(t.Context())
 	sent := make(chan error, 1)
