@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// killCall is the timeout for asking Docker to kill a container. It must be longer than the time that Docker waits
-	// for the process to exit before responding.
-	killCall = 20 * time.Second
+	// killTimeout is the timeout for asking Docker to kill a container. It must be longer than the time that Docker
+	// waits for the process to exit before responding.
+	killTimeout = 20 * time.Second
 	// eventsTimeout is the timeout for reading a container's past events from Docker. The events show which signals
 	// Docker has sent to the container.
 	eventsTimeout = 2 * time.Second
@@ -32,15 +32,15 @@ const (
 
 // backend implements container.Backend for one container of the engine.
 type backend struct {
-	engine  *Engine
-	record  container.Record
-	ulimits bool // ulimits is true if the task sets its own ulimits, which the engine may refuse.
+	engine     *Engine
+	record     container.Record
+	hasUlimits bool // hasUlimits is true if the task sets its own ulimits, which the engine may refuse.
 	// recreate creates the container again after its Docker network was removed. It is nil if the container has no
 	// network.
 	recreate func(context.Context) (id string, err error)
-	// waitBroke is set when the call that waits for the container's exit has failed. Such a failure suggests that the
+	// waitFailed is set when the call that waits for the container's exit has failed. Such a failure suggests that the
 	// engine has stopped or restarted.
-	waitBroke atomic.Bool
+	waitFailed atomic.Bool
 }
 
 func (b *backend) Record() container.Record { return b.record }
@@ -77,7 +77,7 @@ func (b *backend) start(ctx context.Context) (mayRun bool, err error) {
 		return b.engine.client.ContainerStart(ctx, b.record.Container, engineapi.StartOptions{})
 	})
 	if isRefusal(err) {
-		return false, startError(err, b.ulimits)
+		return false, startError(err, b.hasUlimits)
 	}
 	return true, err
 }
@@ -91,7 +91,7 @@ func (b *backend) Wait(ctx context.Context) (code int, err error) {
 	case res := <-results:
 		return int(res.StatusCode), nil
 	case err := <-errs:
-		b.waitBroke.Store(true)
+		b.waitFailed.Store(true)
 		return 0, err
 	}
 }
@@ -114,7 +114,7 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 // stopped or is gone.
 func (b *backend) Kill(ctx context.Context) error {
 	for pauses := retryPauses(); ; {
-		err := b.engine.call(ctx, "kill", killCall, func(ctx context.Context) error {
+		err := b.engine.call(ctx, "kill", killTimeout, func(ctx context.Context) error {
 			return b.engine.client.ContainerKill(ctx, b.record.Container, "KILL")
 		})
 		if errdefs.IsNotFound(err) {
@@ -172,9 +172,8 @@ func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.R
 // once if the program exited with 0 and received no signal from outside.
 //
 // Any other exit may be the daemon's doing, whatever the exit code is. Unless the daemon runs with --live-restore, it
-// signals its containers to end when it stops and when it starts. The container's PID 1 passes that signal to the
-// program, which may then exit with any code. A program may also fail because it can't resolve host names while the
-// daemon is down.
+// signals its containers to end when it stops and when it starts. ecs-init passes that signal to the program, which may
+// then exit with any code. A program may also fail because it can't resolve host names while the daemon is down.
 func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	if !e.Passed && e.Code == 0 {
 		return false
@@ -182,7 +181,7 @@ func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	if b.engine.Away(ctx) {
 		return true
 	}
-	if !b.waitBroke.Load() {
+	if !b.waitFailed.Load() {
 		return false
 	}
 	sig, err := b.KilledFromOutside(ctx, container.KilledCode, container.Reported{})
@@ -193,8 +192,8 @@ func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 // the directory of the engine's storage driver. If upperDir is empty, LayerSize asks the engine, which reports bytes
 // but no inodes.
 func (b *backend) LayerSize(ctx context.Context, upperDir string) (runtime.Written, error) {
-	// upperDir comes from the container's mount options. It is relative because Docker uses relative paths for an image
-	// with many layers, to keep those options short (moby, overlay2.go, Driver.Get).
+	// upperDir comes from the container's mount options. For an image with many layers, Docker keeps those options
+	// short by using relative paths (moby, overlay2.go, Driver.Get).
 	if upperDir != "" {
 		engine, err := b.engine.Facts(ctx)
 		if err != nil {

@@ -68,8 +68,8 @@ func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
 	return e, f, nil
 }
 
-// ProbeNetwork records in e whether tasks can have a network. It returns an error if the network has worked before and
-// does not work now.
+// ProbeNetwork sets e.Egress if tasks can have a network, and e.EgressWhy if they can't. It returns an error if the
+// network has worked before and does not work now.
 func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	if d.egress == nil {
 		e.EgressWhy = "tasks on this node can't have a network: egress is off"
@@ -89,8 +89,8 @@ func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
 	return nil
 }
 
-// Build creates a container without starting it. It makes only one call to the engine, unless the task needs a network
-// or the container's name is in use.
+// Build creates a container without starting it. It normally makes only one call to the engine. It makes more if the
+// task needs a network, if a sandbox is resumed, or if the container's name is in use.
 func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
 	engine, err := d.engine.Facts(ctx)
 	if err != nil {
@@ -103,7 +103,7 @@ func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	if err != nil {
 		return nil, err
 	}
-	b := &backend{engine: d.engine, record: container.Record{GVisor: gvisor != ""}, ulimits: p.Shape.Ulimits != ""}
+	b := &backend{engine: d.engine, record: container.Record{GVisor: gvisor != ""}, hasUlimits: p.Shape.Ulimits != ""}
 	b.record.Container, err = d.create(ctx, p, engine, gvisor)
 	if p.Shape.Network == task.NetworkEgress {
 		b.recreate = func(ctx context.Context) (string, error) {
@@ -125,7 +125,7 @@ func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend
 // create asks the engine to create a container, and returns the container's id. gvisor is the engine's name for the
 // gVisor runtime, or "" if the container does not use gVisor.
 func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvisor string) (string, error) {
-	offline, err := d.dirs.OfflineFiles()
+	etcFiles, err := d.dirs.OfflineFiles()
 	if err != nil {
 		return "", err
 	}
@@ -133,20 +133,23 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	if err != nil {
 		return "", err
 	}
-	config, host := containerConfig(p, d.engine.labels(p.AttemptID)), hostConfig(p, network, offline, engine)
+	config, host := containerConfig(p, d.engine.labels(p.AttemptID)), hostConfig(p, network, etcFiles, engine)
 	if gvisor != "" {
 		if err := d.useGVisor(ctx, gvisor, p.Dir, config, host); err != nil {
 			return "", err
 		}
 	}
 	if p.Resumed {
-		config.WorkingDir = "/" // The sandbox's files might keep the engine from creating initwire.GVisorWorkdir.
+		// Under gVisor, the working directory would be initwire.GVisorWorkdir, which is in /tmp. The sandbox's saved
+		// files might keep the engine from creating that directory.
+		config.WorkingDir = "/"
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// A reference container is a template. The containers that the agent starts without Docker use its image layers
-		// and its network. It must keep running, or `docker system prune` could remove it, its layers and its network.
-		// With this policy, a restarted engine starts the container before serving any request, including a prune.
+		// A reference container must keep running, because the containers that the agent starts without Docker use its
+		// image layers and its network. If it stopped, `docker system prune` could remove the container, the layers and
+		// the network. With this restart policy, a restarted engine starts the container before it serves any request,
+		// including a prune.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
@@ -202,9 +205,8 @@ func (d *Driver) List(ctx context.Context) (containers, references []container.S
 	for _, c := range found {
 		t, _ := attemptIDOf(c.Labels)
 		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
-		// Reference containers, the templates for other containers, are recognised by their special attempt ID. Their
-		// label (labelReference) can't be trusted, because a container inherits its image's labels, and any image could
-		// set that one.
+		// Reference containers are recognised by their special attempt ID. Their label (labelReference) can't be
+		// trusted, because a container inherits its image's labels, and any image could set that one.
 		if IsReference(t) {
 			references = append(references, s)
 		} else {
@@ -231,10 +233,10 @@ func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.
 func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
 	id, err := e.createOnce(ctx, name, c, h)
 	// A conflict means that an earlier container has the same name and must be removed. That can take several tries.
-	// While the engine is still creating that container, the name is already taken, but discard can't find the
+	// While the engine is still creating that container, the name is already taken, but removeByName can't find the
 	// container yet (see daemon.create in Docker's source).
 	for pauses, began := retryPauses(), time.Now(); errdefs.IsConflict(err) && time.Since(began) < longCall && pauses.Wait(ctx) == nil; {
-		if err := e.discard(ctx, name); err != nil {
+		if err := e.removeByName(ctx, name); err != nil {
 			return "", fmt.Errorf("replace an earlier container: %w", err)
 		}
 		id, err = e.createOnce(ctx, name, c, h)
@@ -252,7 +254,7 @@ func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h
 		// The engine may have created the container despite the error.
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), shortCall)
 		defer cancel()
-		if left := e.discard(undo, name); left != nil {
+		if left := e.removeByName(undo, name); left != nil {
 			e.log.Warn("container may be left behind", "container", name, "err", left)
 		}
 	}
@@ -268,9 +270,9 @@ func (e *Engine) createOnce(ctx context.Context, name string, c *engineapi.Confi
 	return made.ID, err
 }
 
-// discard removes the container with the given name if it belongs to this agent. It returns nil if there is no such
-// container. It returns an error if the container belongs to another program.
-func (e *Engine) discard(ctx context.Context, name string) error {
+// removeByName removes the container with the given name. It returns nil if there is no such container. If the
+// container does not belong to this agent, removeByName leaves it alone and returns an error.
+func (e *Engine) removeByName(ctx context.Context, name string) error {
 	var found engineapi.InspectResponse
 	// This call needs the long timeout. If the engine is starting the container, the engine responds only after the
 	// start has finished.

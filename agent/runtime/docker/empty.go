@@ -19,7 +19,7 @@ import (
 type EmptyImage struct {
 	images *Images
 	// tag is the image's name in the engine. After a restart, the agent finds the image again by this name. The name
-	// begins with task.StoredImagePrefix, so a task cannot use it as the name of a local image.
+	// begins with task.StoredImagePrefix, so a task cannot run the image by giving this name.
 	tag  string
 	mu   sync.Mutex
 	used bool
@@ -27,8 +27,8 @@ type EmptyImage struct {
 
 // NewEmptyImage makes an EmptyImage without any I/O.
 func NewEmptyImage(images *Images) *EmptyImage {
-	// "template" is an old name for the containers that run this image. The tag keeps that name, because existing nodes
-	// already have images with this tag.
+	// "template" is an old name for reference containers. The tag keeps that name, because existing nodes already have
+	// images with this tag.
 	return &EmptyImage{images: images, tag: StoredRepository(images.engine.cluster, images.engine.node) + "/template:empty"}
 }
 

@@ -17,8 +17,7 @@ const (
 	labelTask    = "ecs.task"
 	labelAttempt = "ecs.attempt"
 	labelEpoch   = "ecs.epoch"
-	// labelWarm marks warm containers, which were started before they had a task. The label lets people recognise these
-	// containers and filter for them.
+	// labelWarm lets people recognise warm containers and filter for them.
 	labelWarm = "ecs.parked"
 	// labelReference lets people recognise reference containers, which serve as templates for other containers. The
 	// label's text must not change, because existing containers have it.

@@ -20,21 +20,24 @@ import (
 	"ecs/internal/task"
 )
 
-// initEnv keeps an image's environment variables from affecting the container's PID 1, which is a Go program. Docker
-// removes each variable that is listed without "=". GOMAXPROCS=1 makes the Go runtime create fewer threads at startup.
-// Without HOME, the OCI runtime would take that variable from the image's /etc/passwd, and fail if it is invalid there.
+// initEnv keeps an image's environment variables from affecting ecs-init, which is a Go program.
+//
+//   - Docker removes each variable that is listed without "=".
+//   - GOMAXPROCS=1 makes the Go runtime create fewer threads at startup.
+//   - HOME is set because the OCI runtime would otherwise look it up in the image's /etc/passwd, and fail if the value
+//     there is invalid.
 var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK", "HOME=/"}
 
-// containerConfig returns the engine's configuration for the container's PID 1. It has no settings of the task's
-// program, because the agent sends those to PID 1 later.
+// containerConfig returns the engine's configuration for running ecs-init. It has no settings of the task's program,
+// because the agent sends those to ecs-init later.
 //
 // A container without a network gets NetworkDisabled in addition to the network "none". Either setting gives it a
 // network namespace with only a loopback interface. But without NetworkDisabled, Docker 20.10 to 27 starts another
 // dockerd process to register the namespace. That process takes 38 % of the CPU time of a short task.
 func containerConfig(p container.Plan, labels map[string]string) *engineapi.Config {
 	s := p.Shape
-	// OfflineEnv tells PID 1 that the container has no network. If there is a network, the variable is listed without
-	// "=", so that Docker removes any value that the image sets.
+	// OfflineEnv tells ecs-init that the container has no network. If there is a network, the variable is listed
+	// without "=", so that Docker removes any value that the image sets.
 	network := initwire.OfflineEnv
 	if s.Network != task.NetworkEgress {
 		network += "=1"
@@ -54,26 +57,26 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 }
 
 // hostConfig describes what the container may do and use. Everything is denied or limited unless p.Shape allows it.
-// p.Shape holds the task's settings that are fixed once a container has started. If the container has no network, the
-// files in the parameter offline are mounted in its /etc.
+// p.Shape holds the task's settings that are fixed once a container has started. If the container has no network,
+// etcFiles are mounted in its /etc.
 //
 // No setting of the task outside p.Shape affects the result. A warm container can therefore run any task with an equal
 // Shape. runtime.Runtime.StartWarm relies on this.
-func hostConfig(p container.Plan, network string, offline []string, engine Facts) *engineapi.HostConfig {
+func hostConfig(p container.Plan, network string, etcFiles []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}
 	if s.Network != task.NetworkEgress {
-		for _, file := range offline {
+		for _, file := range etcFiles {
 			mounts = append(mounts, readOnly(file, "/etc/"+filepath.Base(file)))
 		}
 	}
 	// caps becomes the container's capability bounding set. It includes Docker's default capabilities, because the
 	// kernel refuses to execute a file that has a capability outside of the bounding set.
 	//
-	// The program still gets only the capabilities that its task asked for, because PID 1 drops all others when it
-	// starts the program. With no_new_privs, they can stay in the bounding set, because executing a file cannot bring
-	// them back (cap_bprm_creds_from_file in Linux's security/commoncap.c). Without no_new_privs, PID 1 drops them from
-	// the program's bounding set too.
+	// The program still gets only the capabilities that its task asked for, because ecs-init drops the extra ones when
+	// it starts the program. Without no_new_privs, ecs-init drops them from the program's bounding set too. With
+	// no_new_privs, they can stay in the bounding set, because executing a file cannot bring them back
+	// (cap_bprm_creds_from_file in Linux's security/commoncap.c).
 	caps := slices.Concat(initwire.OwnCaps, task.DockerCaps(), s.Caps())
 	slices.Sort(caps)
 	privileges := "no-new-privileges"
@@ -97,11 +100,11 @@ func hostConfig(p container.Plan, network string, offline []string, engine Facts
 	}
 }
 
-// chownInit makes the container's root user the owner of ecs-init, the executable of PID 1. Only the file's owner has
-// permission to read it.
+// chownInit makes the container's root user the owner of the ecs-init executable. Only the file's owner has permission
+// to read it.
 //
 // If Docker uses user namespaces, the container's root user is not the host's root user, and could not otherwise read
-// the file. The kernel would then deny PID 1 access to its own files in /proc (would_dump in Linux's fs/exec.c).
+// the file. The kernel would then deny ecs-init access to its own files in /proc (would_dump in Linux's fs/exec.c).
 func chownInit(dir container.Dir, engine system.Info) error {
 	// With Docker's option userns-remap, the engine's data directory has the name "UID.GID". These numbers are the
 	// host's ids for the container's root user (moby, daemon.setupDaemonRoot).
@@ -128,8 +131,8 @@ func readOnly(source, target string) mount.Mount {
 }
 
 const (
-	// initFiles is the minimum for the ulimit on open files (nofile). The container's PID 1 needs that many.
-	initFiles = 1024
+	// minOpenFiles is the minimum for the ulimit on open files (nofile). ecs-init needs that many.
+	minOpenFiles = 1024
 	// minShares and maxShares are the smallest and the largest CPU weight that the kernel accepts. maxShares
 	// corresponds to 256 cores.
 	minShares, maxShares = 2, 1 << 18
@@ -140,15 +143,15 @@ const (
 func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 	want := s.Resources
 	milliCPU := cmp.Or(want.MilliCPU, task.DefaultMilliCPU)
-	ceiling := cmp.Or(want.MilliCPULimit, max(task.DefaultMilliCPULimit, milliCPU))
+	cpuLimit := cmp.Or(want.MilliCPULimit, max(task.DefaultMilliCPULimit, milliCPU))
 	if machine := int64(engine.NCPU) * 1000; machine > 0 {
-		ceiling = min(ceiling, machine) // The engine refuses a limit above the machine's number of CPUs.
+		cpuLimit = min(cpuLimit, machine) // The engine refuses a limit above the machine's number of CPUs.
 	}
 	memory := memoryLimit(want)
 	pids := cmp.Or(want.Pids, task.DefaultPids) + container.InitPids
 	return engineapi.Resources{
 		CPUShares:  min(max(container.StartMilliCPU(want)*1024/1000, minShares), maxShares),
-		NanoCPUs:   ceiling * 1_000_000,
+		NanoCPUs:   cpuLimit * 1_000_000,
 		Memory:     memory,
 		MemorySwap: memory, // MemorySwap limits the sum of memory and swap, so this value allows no swap.
 		PidsLimit:  &pids,
@@ -173,10 +176,11 @@ func storageOptions(want task.Resources, engine Facts) map[string]string {
 	return map[string]string{"size": strconv.FormatInt(want.Disk, 10)}
 }
 
-// ReferenceShape returns the settings of the reference container for containers with the settings s. A reference
-// container is a Docker container whose configuration other containers copy. The result has the default resource
-// limits, because each of those containers gets its own limits. It keeps the ulimits that Docker sets for the whole
-// container, and drops those that PID 1 sets later.
+// ReferenceShape returns the settings for a reference container, which is a Docker container whose configuration other
+// containers copy. s holds the settings of those other containers. The result differs from s in two ways:
+//
+//   - It has the default resource limits, because each copy gets its own limits.
+//   - It has only the ulimits that Docker sets for the whole container, and not those that ecs-init sets later.
 func ReferenceShape(s task.Shape) task.Shape {
 	set := ulimits(s.Limits())
 	var kept []string
@@ -189,10 +193,9 @@ func ReferenceShape(s task.Shape) task.Shape {
 	return s
 }
 
-// ulimits returns the ulimits that the engine sets for the whole container. Most ulimits are left to the container's
-// PID 1, which sets them when it starts the program. But PID 1 can't raise a hard limit above its own. So the engine
-// has to set those that have a low default: core, memlock and nofile. Core dumps are disabled unless the task asks for
-// them.
+// ulimits returns the ulimits that the engine sets for the whole container. Most ulimits are left to ecs-init, which
+// sets them when it starts the program. But ecs-init can't raise a hard limit above its own. So the engine has to set
+// the ulimits that have a low default: core, memlock and nofile. Core dumps are disabled unless the task asks for them.
 func ulimits(asked []task.Ulimit) []*units.Ulimit {
 	core := &units.Ulimit{Name: "core"}
 	set := []*units.Ulimit{core}
@@ -203,7 +206,8 @@ func ulimits(asked []task.Ulimit) []*units.Ulimit {
 		case "memlock":
 			set = append(set, &units.Ulimit{Name: u.Name, Soft: u.Soft, Hard: u.Hard})
 		case "nofile":
-			set = append(set, &units.Ulimit{Name: u.Name, Soft: max(u.Soft, initFiles), Hard: max(u.Hard, initFiles)})
+			set = append(set, &units.Ulimit{Name: u.Name,
+				Soft: max(u.Soft, minOpenFiles), Hard: max(u.Hard, minOpenFiles)})
 		}
 	}
 	return set
