@@ -31,8 +31,8 @@ type Runtime interface {
 	// case the Failure wraps ErrNoImage. Any other error comes from the engine, and the attempt then gets the outcome
 	// Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
-	// StartWarm makes and starts a warm container, which is a container that is started before it has a task. Its PID 1
-	// waits until it is given a program to run. StartWarm returns the same errors as Create.
+	// StartWarm makes and starts a warm container. The container's PID 1 waits until it is given a program to run.
+	// StartWarm returns the same errors as Create.
 	StartWarm(ctx context.Context, p WarmSpec) (WarmContainer, error)
 	// Adopt takes over the container of an attempt that an earlier process of this agent started. The program may still
 	// run or may have ended. Wait, Kill and Remove can then be used as after Start.
@@ -40,8 +40,8 @@ type Runtime interface {
 	// Adopt returns ErrGone if there is no such container, or if the program was never started. If the agent's stored
 	// record of the container is damaged or missing, Adopt removes the container and also returns ErrGone.
 	Adopt(ctx context.Context, a Adoption) (Container, error)
-	// Reap removes this agent's containers, running or not, except those for whose attempt keep() returns true. It
-	// returns how many containers it removed.
+	// Reap removes this agent's containers, running or not. It spares a container if keep() returns true for the
+	// container's attempt. Reap returns how many containers it removed.
 	//
 	// keep() is not called for a warm container that has no attempt yet. Such a container stays if this agent process
 	// made it, and is removed if an earlier process did.
@@ -79,8 +79,8 @@ type Engine struct {
 	Hosts bool
 	// HostsWhy is the reason why Hosts is false.
 	HostsWhy string
-	// Headers is true if the agent can add headers to the HTTP requests of tasks. A non-empty Spec.Authority indicates
-	// that a task needs this feature.
+	// Headers is true if the agent can add headers to the HTTP requests of tasks. A task needs this feature if its
+	// Spec.Authority is set.
 	Headers bool
 	// GVisor is true if tasks can use IsolationGVisor.
 	GVisor bool
@@ -94,18 +94,18 @@ type Engine struct {
 	Exec bool
 	// Saves is true if the files of a container can be saved as an image.
 	Saves bool
-	// KeepsHoles is true if the holes of sparse files stay holes when a stored image is unpacked for any container.
+	// KeepsHoles is true if sparse files stay sparse when the node unpacks a stored image. This must hold both for
+	// containers that the engine starts and for those that are started without it.
 	KeepsHoles bool
-	// PullsImages is true if the engine downloads images from registries instead of the agent. See
-	// PullSettings.OnlyEngineReaches.
+	// PullsImages is true if the agent leaves downloads from registries to the engine. That is necessary if only the
+	// engine knows the password for its HTTP proxy (see PullSettings.OnlyEngineReaches).
 	PullsImages bool
 	// Direct names the OCI runtime that starts containers without the engine. It is empty if the engine starts them.
 	Direct string
 	// DirectWhy explains why Direct is empty. It is set if the agent is configured to start containers without the
 	// engine, but cannot do so.
 	DirectWhy string
-	// DirectEgressWhy explains why tasks with NetworkEgress have to be started by the engine, while other tasks are
-	// started by the OCI runtime that Direct names.
+	// DirectEgressWhy explains why the engine has to start the tasks that use NetworkEgress, although Direct is set.
 	DirectEgressWhy string
 	// MaxContainers is how many containers the machine can hold, including warm containers. Zero means no limit.
 	MaxContainers int
@@ -126,9 +126,8 @@ type StartRequest struct {
 	// Tar is the path of a tar archive, or empty. Start unpacks the archive in the container before it starts the
 	// program. The caller removes the archive once Start has returned.
 	Tar string
-	// Deadline returns the time at which the attempt's lease (its permission to run) currently ends, on the clock
-	// CLOCK_BOOTTIME. Deadline is called right before the program starts. From then on, Container.Renew extends the
-	// lease.
+	// Deadline returns the time at which the attempt's lease currently ends, on the clock CLOCK_BOOTTIME. Deadline is
+	// called right before the program starts. From then on, Container.Renew extends the lease.
 	Deadline func() time.Duration
 	// CheckStart is the caller's last chance to prevent the start. Container.Start calls it synchronously, right before
 	// the program starts. If CheckStart returns an error, the program does not start and Start returns that error.
@@ -142,16 +141,15 @@ type Adoption struct {
 	AttemptID task.AttemptID
 	Owner     string
 	Spec      task.Spec
-	// Deadline returns the time at which the attempt's lease (its permission to run) currently ends, on the clock
-	// CLOCK_BOOTTIME.
+	// Deadline returns the time at which the attempt's lease currently ends, on the clock CLOCK_BOOTTIME.
 	Deadline func() time.Duration
-	// Output receives the rest of the program's standard output and standard error. Stdout and Stderr are the byte
-	// offsets at which the two streams resume. An earlier agent process has already handled the bytes before them, by
-	// storing or discarding them.
+	// Output receives the rest of the program's standard output and standard error.
 	//
-	// If a disk was full, the first bytes after an offset may be lost. The later bytes are still delivered. A writer
-	// that implements Skipper is told how many bytes are missing.
-	Output         Sink
+	// If a disk was full, the bytes at the beginning of that output may be lost. The later bytes are still delivered. A
+	// writer that implements Skipper is told how many bytes are missing.
+	Output Sink
+	// Stdout and Stderr are the byte offsets at which the two streams resume. An earlier agent process has already
+	// stored or discarded the bytes before these offsets.
 	Stdout, Stderr int64
 }
 
@@ -166,9 +164,9 @@ type Image struct {
 	// Digest is the manifest digest from the registry. It equals ID for a local image, which is one that the engine
 	// already had under the requested tag.
 	Digest string
-	// Offline means that the image's source, such as a registry, does not respond, so the node uses the copy that it
-	// already has. The leader then does not blame other nodes on which earlier attempts failed to reach that source. A
-	// first attempt has no earlier ones, so for it Offline is always false.
+	// Offline means that the node uses its cached copy of the image, because the image's source (such as a registry)
+	// does not respond. Earlier attempts may have failed on other nodes because of that outage. Offline keeps the
+	// leader from blaming those nodes. It is always false for a task's first attempt.
 	Offline bool
 }
 
@@ -185,13 +183,14 @@ func (e *UnreadableImage) Error() string { return e.Err.Error() }
 // behind, and only for a limited time. If a writer runs out of storage, it drops the bytes and counts them instead of
 // failing. Each writer is used by one goroutine.
 //
-// While a stream has at most task.HeadBytes bytes, the Sink may hold it only in memory, where an agent restart would
-// lose it. The runtime must therefore keep its own copy until Container.Kill or Container.Remove, so that a restarted
-// agent can read the stream again. Once the stream is longer, the bytes of all completed Writes are on disk (if the
-// disk accepts them), and the runtime need not keep them.
+// The runtime must keep its own copy of a short stream, so that a restarted agent can read the stream again:
 //
-// After Adopt, the runtime may drop the bytes that an earlier agent process has handled. They end at the offsets
-// Adoption.Stdout and Adoption.Stderr.
+//   - While a stream has at most task.HeadBytes bytes, the Sink may hold it only in memory. The runtime keeps its copy
+//     until Container.Kill or Container.Remove.
+//   - Once a stream is longer, the bytes of all completed Writes are on disk, unless the disk has refused them. The
+//     runtime need not keep those bytes.
+//
+// After Adopt, the runtime may drop the bytes before the offsets Adoption.Stdout and Adoption.Stderr.
 type Sink struct{ Stdout, Stderr io.Writer }
 
 // Skipper is an optional interface for the writers of a Sink. The runtime calls Skip to report that the given number of
@@ -217,11 +216,12 @@ type Container interface {
 	// no process is left and none will start: a container that was not started yet can't
 	// be started any more.
 	Kill(ctx context.Context) error
-	// Renew extends the attempt's lease, which is its permission to run. end is a time on the clock CLOCK_BOOTTIME.
+	// Renew extends the attempt's lease until end, which is a time on the clock CLOCK_BOOTTIME.
 	//
-	// Two other processes enforce the lease, so that it holds even if the agent is down. Both learn the new end within
-	// a second. The container's PID 1 ends the program at end minus task.FenceAhead. The fence, a separate process on
-	// the host, kills the whole container at end minus task.OuterFenceAhead.
+	// Two other processes enforce the lease, even if the agent is down. Both learn the new end within a second.
+	//
+	//   - ecs-init ends the program at the time end - task.FenceAhead.
+	//   - The fence kills the whole container at the time end - task.OuterFenceAhead.
 	//
 	// Renew never blocks, and may be called during Start. It ignores an end that is not later than the current end.
 	Renew(end time.Duration)
@@ -235,9 +235,9 @@ type Container interface {
 	Stop(ctx context.Context) error
 	// Signal sends the program a signal.
 	Signal(ctx context.Context, signal syscall.Signal) error
-	// Written returns how much disk space the running program occupies on the node. The count includes volumes, and
-	// deleted files that the program still has open. The call can be slow, because it scans all directories that the
-	// program has changed. After an error, it returns the error together with what it has counted so far.
+	// Written returns how much disk space the running program's files occupy on the node. The result includes volumes,
+	// and deleted files that the program still has open. The call can be slow, because it scans all directories that
+	// the program has changed. After an error, it returns the error together with what it has counted so far.
 	Written(ctx context.Context) (Written, error)
 	// Stats returns the container's current resource usage. It is called after Start has returned nil, or after Adopt.
 	// A value that Stats can't determine before ctx ends is 0.
@@ -279,10 +279,10 @@ type Tunneler interface {
 	// Tunnel opens a stream for one call to ecs-helper, the process that runs further commands inside the container
 	// (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt.
 	//
-	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. After Adopt, it
-	// waits only a few seconds, because the helper may be dead: in containers that an earlier release has started, the
-	// program can outlive the helper. A sandbox (Spec.Idle) always ends with its helper, so it needs no such time
-	// limit.
+	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. After Adopt,
+	// Tunnel waits only a few seconds, because the helper may be dead: if an earlier release has started the container,
+	// the program can outlive the helper. This time limit does not apply to a sandbox (Spec.Idle), which always ends
+	// when its helper does.
 	//
 	// Closing the stream interrupts its pending reads and writes. If Tunnel fails, it returns ErrNoHelper, ErrEnded,
 	// ErrTooManyCalls, ErrPaused or the error of a broken connection.
@@ -307,8 +307,8 @@ type Tenant interface {
 	// Cgroup returns the container's cgroup directory, which can be passed to the functions of package cgroup. It
 	// returns "" if the directory is unknown.
 	Cgroup() string
-	// Tell records why processes of the container are about to be killed. why is a sentence for the task's owner. It
-	// appears in Exit.Shortage, and in the results of the commands that are running in the container.
+	// Tell stores the reason why processes of the container are about to be killed. why is a sentence for the task's
+	// owner. It appears in Exit.Shortage, and in the results of the commands that are running in the container.
 	Tell(why string) error
 	// WasTold reports whether this process or an earlier agent process has called Tell.
 	WasTold() bool
@@ -349,8 +349,7 @@ type Exit struct {
 	// RunLimit means that the program was ended because it ran longer than Timeouts.Run. The program first got its stop
 	// signal, and was killed if it still ran after the grace period (Timeouts.AfterStop).
 	RunLimit bool
-	// Lapsed means that the program was ended because the attempt's lease (its permission to run) was not renewed in
-	// time.
+	// Lapsed means that the program was ended because the attempt's lease was not renewed in time.
 	Lapsed bool
 	// Repeatable means that this Exit survives an agent restart. Until the container is removed, a restarted agent that
 	// adopts it gets the same Exit from Wait. Only Usage may differ.
@@ -383,13 +382,14 @@ type Failure struct {
 // Cause says what may be to blame for a Failure: the node, the image or the task.
 type Cause int
 
-// These are the values of Cause. Anywhere means that the fault may lie with the node, the image or the task.
-// InTaskOrImage narrows that to the task or the image, and InTask to the task alone.
+// These are the values of Cause.
 const (
+	// Anywhere means that the fault may lie with the node, the image or the task.
 	Anywhere Cause = iota
 	// InTaskOrImage means that the task or its image is at fault. Unless this node's copy of the image is damaged, the
 	// attempt would fail in the same way on every other node.
 	InTaskOrImage
+	// InTask means that the task alone is at fault.
 	InTask
 )
 

@@ -189,7 +189,7 @@ func (c *container) watchLocked(after time.Duration) {
 // endSoon ends the program, after a delay if SlowKill set one. The verdict is its exit
 // unless there is already one, or the program ends by itself first.
 func (c *container) endSoon(verdict *runtime.Exit) {
-	lingers := c.e.drawLinger()
+	lingers := c.e.randomKillDelay()
 	c.mu.Lock()
 	dying := c.mu.dying
 	c.mu.dying = true

@@ -49,22 +49,22 @@ const defaultNode = "node"
 type Engine struct {
 	mu struct {
 		sync.Mutex
-		containers map[name]*container
-		history    []*Run // history lists the runs in the order of their start.
-		processes  map[string]*process
-		now        func() time.Duration
-		down       error
-		create     time.Duration
-		start      time.Duration
-		copying    time.Duration
-		kill       time.Duration // kill is the longest delay of a kill, as set by SlowKill.
-		rand       *rand.Rand
-		made       int64 // made counts the containers that have been created.
+		containers   map[containerName]*container
+		history      []*Run // history lists the runs in the order of their start.
+		processes    map[string]*process
+		now          func() time.Duration
+		down         error
+		create       time.Duration
+		start        time.Duration
+		copying      time.Duration
+		maxKillDelay time.Duration // maxKillDelay is set by SlowKill.
+		rand         *rand.Rand
+		made         int64 // made counts the containers that have been created.
 	}
 }
 
-// name identifies a container. The engine has at most one container with a given name at a time.
-type name struct {
+// containerName identifies a container. The engine has at most one container with a given name at a time.
+type containerName struct {
 	task    task.ID
 	attempt int
 }
@@ -75,12 +75,12 @@ type Run struct {
 	Container int64 // Container is the serial number of the container.
 	StartedAt time.Time
 	EndedAt   time.Time // EndedAt is zero while the program runs.
-	// Lease is the time until which the attempt was permitted to run, according to the last renewal that reached the
-	// container. It is zero if the attempt has no lease.
+	// Lease is the time at which the attempt's lease ends, according to the last renewal that reached the container. It
+	// is zero if the attempt has no lease.
 	Lease time.Time
 }
 
-// process represents one process of an agent. Orphan simulates the end of the process by closing the channel.
+// process represents one process of an agent. Orphan closes dead to simulate the end of the process.
 type process struct{ dead chan struct{} }
 
 var _ runtime.Runtime = (*Engine)(nil)
@@ -88,7 +88,7 @@ var _ runtime.Runtime = (*Engine)(nil)
 // NewEngine makes an engine without containers.
 func NewEngine() *Engine {
 	e := &Engine{}
-	e.mu.containers, e.mu.processes = map[name]*container{}, map[string]*process{}
+	e.mu.containers, e.mu.processes = map[containerName]*container{}, map[string]*process{}
 	began := time.Now()
 	e.mu.now = func() time.Duration { return time.Since(began) }
 	return e
@@ -189,12 +189,11 @@ func (e *Engine) SlowCopy(piece time.Duration) {
 	e.mu.copying = piece
 }
 
-// SlowKill delays every kill by a random duration. The parameter most is the longest delay. The program keeps running
-// during the delay.
-func (e *Engine) SlowKill(most time.Duration, seed uint64) {
+// SlowKill delays every kill by a random duration of at most maxDelay. The program keeps running during the delay.
+func (e *Engine) SlowKill(maxDelay time.Duration, seed uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.mu.kill, e.mu.rand = most, rand.New(rand.NewPCG(seed, seed))
+	e.mu.maxKillDelay, e.mu.rand = maxDelay, rand.New(rand.NewPCG(seed, seed))
 }
 
 // KillFromOutside kills a program as another client of the engine would, and reports whether the program was running.
@@ -245,14 +244,14 @@ func compare(a, b task.AttemptID) int {
 func (e *Engine) find(tok task.AttemptID) *container {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.mu.containers[name{tok.Task, tok.Attempt}]
+	return e.mu.containers[containerName{tok.Task, tok.Attempt}]
 }
 
 // drop removes a container from the engine.
 func (e *Engine) drop(c *container) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	key := name{c.tok.Task, c.tok.Attempt}
+	key := containerName{c.tok.Task, c.tok.Attempt}
 	if e.mu.containers[key] == c {
 		delete(e.mu.containers, key)
 	}
@@ -292,14 +291,14 @@ func (e *Engine) delays() delays {
 	return delays{create: e.mu.create, start: e.mu.start, copying: e.mu.copying}
 }
 
-// drawLinger returns a random duration for which a killed program keeps running, within the limit set by SlowKill.
-func (e *Engine) drawLinger() time.Duration {
+// randomKillDelay returns a random duration for which a killed program keeps running, within the limit set by SlowKill.
+func (e *Engine) randomKillDelay() time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.mu.kill <= 0 {
+	if e.mu.maxKillDelay <= 0 {
 		return 0
 	}
-	return time.Duration(e.mu.rand.Int64N(int64(e.mu.kill) + 1))
+	return time.Duration(e.mu.rand.Int64N(int64(e.mu.maxKillDelay) + 1))
 }
 
 func startFailed(reason string) *runtime.Failure {

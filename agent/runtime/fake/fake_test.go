@@ -23,7 +23,7 @@ func TestConformance(t *testing.T) {
 			Image:   runtime.Image{ID: "sha256:00"},
 			Program: func(script ...string) []string { return script },
 			Leave: func(sleep string, files ...runtimetest.File) (runtime.Image, []string) {
-				return runtime.Image{ID: "sha256:00"}, leave(sleep, files)
+				return runtime.Image{ID: "sha256:00"}, scriptCreating(sleep, files)
 			},
 			Missing: []string{"/no/such/command"},
 			Strike: func(t *testing.T, tok task.AttemptID, how runtimetest.Strike) {
@@ -44,8 +44,8 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// leave returns a script that creates the files, prints "left" and then sleeps.
-func leave(sleep string, files []runtimetest.File) []string {
+// scriptCreating returns a script that creates the files, prints "left" and then sleeps.
+func scriptCreating(sleep string, files []runtimetest.File) []string {
 	var script []string
 	for _, f := range files {
 		switch {
@@ -194,8 +194,8 @@ func TestSlowCallsEndWithTheirContext(t *testing.T) {
 	})
 }
 
-// The fake engine's History must show until when each attempt's lease was valid (StartRequest.Deadline). That includes
-// an attempt whose program ends before Start has returned.
+// The fake engine's History must show the end of each attempt's lease (StartRequest.Deadline), even if the program ends
+// before Start has returned.
 func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	e := fake.NewEngine()
 	one := e.For("one")

@@ -60,7 +60,7 @@ func (v view) Create(ctx context.Context, o runtime.StartRequest) (runtime.Conta
 	if len(scriptOf(&o.Spec)) == 0 {
 		return nil, startFailed("no command specified")
 	}
-	key := name{o.AttemptID.Task, o.AttemptID.Attempt}
+	key := containerName{o.AttemptID.Task, o.AttemptID.Attempt}
 	h := &handle{view: v, container: newContainer(ctx, v, o), checkStart: o.CheckStart, deadline: o.Deadline, tar: o.Tar}
 	for {
 		v.e.mu.Lock()

@@ -39,7 +39,7 @@ func (v view) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmCo
 	c.tok = task.AttemptID{Task: task.ID(fmt.Sprintf("warm-%d", c.number))}
 	c.warm = &warmState{gone: make(chan struct{}), by: v.process}
 	v.e.mu.Lock()
-	v.e.mu.containers[name{task: c.tok.Task}] = c
+	v.e.mu.containers[containerName{task: c.tok.Task}] = c
 	v.e.mu.Unlock()
 	if p.Deadline != nil {
 		c.warm.renew(v.e, p.Deadline())
@@ -132,14 +132,14 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 	}
 	p.e.mu.Lock()
 	defer p.e.mu.Unlock()
-	if key := (name{task: c.tok.Task}); p.e.mu.containers[key] != c {
+	if key := (containerName{task: c.tok.Task}); p.e.mu.containers[key] != c {
 		return nil, fmt.Errorf("bind container: %w", runtime.ErrWarmGone)
 	} else {
 		delete(p.e.mu.containers, key)
 	}
 	c.tok, c.spec, c.image, c.input = o.AttemptID, o.Spec, o.Image.ID, newInput(o.Spec)
 	c.streams = [2]*stream{newStream(o.Output.Stdout), newStream(o.Output.Stderr)}
-	p.e.mu.containers[name{c.tok.Task, c.tok.Attempt}] = c
+	p.e.mu.containers[containerName{c.tok.Task, c.tok.Attempt}] = c
 	b.by = nil
 	b.mu.Lock()
 	b.bound = true

@@ -22,8 +22,8 @@ import (
 // set, and otherwise a directory.
 type File struct{ Path, Content, Link string }
 
-// leaving starts a container whose program creates the files and then sleeps.
-func leaving(t *testing.T, h Harness, sleep string, files ...File) *attempt {
+// startWithFiles starts a container whose program creates the files and then sleeps.
+func startWithFiles(t *testing.T, h Harness, sleep string, files ...File) *attempt {
 	t.Helper()
 	var s task.Spec
 	h.Image, s.Command = h.Leave(sleep, files...)
@@ -31,8 +31,8 @@ func leaving(t *testing.T, h Harness, sleep string, files ...File) *attempt {
 	return create(t, h, s.WithDefaults(task.V2, true)).start()
 }
 
-// archive is an in-memory destination for the tar that collect.Outputs writes. Its space is limited, as the agent's
-// disk is.
+// archive is an in-memory destination for the tar that collect.Outputs writes. Like the agent's disk, it has limited
+// space.
 type archive struct {
 	bytes.Buffer
 	space int64
@@ -40,9 +40,9 @@ type archive struct {
 
 func (a *archive) Reserve(n int64) bool { a.space -= n; return a.space >= 0 }
 
-// collected runs collect.Outputs on the given paths of the container. It returns the result and a listing of the tar.
-// The listing has one line for each entry, in the form "path content", "path/" or "path -> target".
-func (a *attempt) collected(l collect.Limits, paths ...string) (task.Outputs, string) {
+// collectOutputs runs collect.Outputs on the given paths of the container. It returns the result and a listing of the
+// tar. The listing has one line for each entry, in the form "path content", "path/" or "path -> target".
+func (a *attempt) collectOutputs(l collect.Limits, paths ...string) (task.Outputs, string) {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
@@ -86,10 +86,11 @@ func wantFiles(t *testing.T, got, want string) {
 }
 
 func filesAreCollected(t *testing.T, h Harness) {
-	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/sub/deep/b", Content: "beta"}, File{Path: "/out/empty"},
+	a := startWithFiles(t, h, "0s", File{Path: "/out/a", Content: "alpha"},
+		File{Path: "/out/sub/deep/b", Content: "beta"}, File{Path: "/out/empty"},
 		File{Path: "/out/l", Link: "/etc/passwd"}, File{Path: "/single", Content: "one"}, File{Path: "/link", Link: "out/sub"})
 	a.exit()
-	done, got := a.collected(collect.OutputLimits(), "/out", "/none", "/single", "/out2/x", "/single/x", "/link")
+	done, got := a.collectOutputs(collect.OutputLimits(), "/out", "/none", "/single", "/out2/x", "/single/x", "/link")
 	a.remove()
 	wantFiles(t, got, "out/\nout/a alpha\nout/empty/\nout/l -> /etc/passwd\nout/sub/\nout/sub/deep/\nout/sub/deep/b beta\nsingle one\nlink/\nlink/deep/\nlink/deep/b beta\n")
 	if fmt.Sprint(done.Missing) != "[1 3 4]" || done.Entries != 11 || done.Truncated {
@@ -102,17 +103,18 @@ func outputsAreCreated(t *testing.T, h Harness) {
 	h.Image, s.Command = h.Leave("0s", File{Path: "/out/a", Content: "alpha"})
 	a := create(t, h, s.WithDefaults(task.V2, true)).start()
 	a.exit()
-	_, got := a.collected(collect.OutputLimits(), s.Outputs...)
+	_, got := a.collectOutputs(collect.OutputLimits(), s.Outputs...)
 	a.remove()
 	wantFiles(t, got, "out/\nout/a alpha\nnew/empty/\n")
 }
 
 // filesBehindALoop checks that a loop of symbolic links affects only the paths that lead through the loop.
 func filesBehindALoop(t *testing.T, h Harness) {
-	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/self", Link: "self"},
+	a := startWithFiles(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/self", Link: "self"},
 		File{Path: "/loop", Link: "/loop"}, File{Path: "/there", Link: "back"}, File{Path: "/back", Link: "there"})
 	a.exit()
-	done, got := a.collected(collect.OutputLimits(), "/loop", "/loop/x", "/there", "/back/x/y", "/out/self/not a directory", "/out")
+	done, got := a.collectOutputs(collect.OutputLimits(),
+		"/loop", "/loop/x", "/there", "/back/x/y", "/out/self/not a directory", "/out")
 	a.remove()
 	wantFiles(t, got, "out/\nout/a alpha\nout/self -> self\n")
 	if fmt.Sprint(done.Missing) != "[0 1 2 3 4]" || done.Entries != 3 {
@@ -121,14 +123,15 @@ func filesBehindALoop(t *testing.T, h Harness) {
 }
 
 func filesAreCutAtAnEntry(t *testing.T, h Harness) {
-	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/b", Content: strings.Repeat("x", 5000)}, File{Path: "/z", Content: "z"})
+	a := startWithFiles(t, h, "0s", File{Path: "/out/a", Content: "alpha"},
+		File{Path: "/out/b", Content: strings.Repeat("x", 5000)}, File{Path: "/z", Content: "z"})
 	a.exit()
 	for limits, want := range map[collect.Limits]string{
 		{Bytes: 1024 + 512 + 1024 + 512 + 4999, Entries: 10}: "out/\nout/a alpha\nz z\n",
 		{Bytes: 1 << 20, Entries: 2}:                         "out/\nout/a alpha\n",
 		{Bytes: 1 << 20, Entries: 1}:                         "out/\n",
 	} {
-		done, got := a.collected(limits, "/out", "/none", "/z")
+		done, got := a.collectOutputs(limits, "/out", "/none", "/z")
 		wantFiles(t, got, want)
 		if !done.Truncated || fmt.Sprint(done.Missing) != "[1]" || done.Bytes > limits.Bytes {
 			t.Errorf("%+v: got %+v, want it cut, and still said what was not there", limits, done)
@@ -140,18 +143,18 @@ func filesAreCutAtAnEntry(t *testing.T, h Harness) {
 // filesAfterAKill checks that the files of a killed program can be collected. It also checks that the same files can be
 // collected again after a restart of the agent.
 func filesAfterAKill(t *testing.T, h Harness) {
-	a := leaving(t, h, "1m", File{Path: "/out", Content: "so far"})
+	a := startWithFiles(t, h, "1m", File{Path: "/out", Content: "so far"})
 	a.until("left")
 	a.kill()
 	a.exit()
-	_, got := a.collected(collect.OutputLimits(), "/out")
+	_, got := a.collectOutputs(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out so far\n")
 	a, err := a.adopt(h.Restart(t))
 	if err != nil {
 		t.Fatalf("adopt: %v", err)
 	}
 	_, _ = a.wait() // This test does not check how the program ended.
-	_, got = a.collected(collect.OutputLimits(), "/out")
+	_, got = a.collectOutputs(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out so far\n")
 	a.remove()
 	if _, err := a.c.CopyOut(t.Context(), "/out"); err == nil || errors.Is(err, runtime.ErrNoPath) {
@@ -160,7 +163,7 @@ func filesAfterAKill(t *testing.T, h Harness) {
 }
 
 func filesAfterARestart(t *testing.T, h Harness) {
-	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"})
+	a := startWithFiles(t, h, "0s", File{Path: "/out/a", Content: "alpha"})
 	a.exit()
 	// Leave the stream from CopyOut open while the agent restarts below. This checks that an unfinished copy does not
 	// change the container's exit status or files.
@@ -177,7 +180,7 @@ func filesAfterARestart(t *testing.T, h Harness) {
 	if exit := a.exit(); exit.Code != 0 || exit.Interrupted != "" {
 		t.Errorf("got %+v, want code 0", exit)
 	}
-	_, got := a.collected(collect.OutputLimits(), "/out")
+	_, got := a.collectOutputs(collect.OutputLimits(), "/out")
 	wantFiles(t, got, "out/\nout/a alpha\n")
 	a.remove()
 }
@@ -186,7 +189,7 @@ func copyEndsWithItsContext(t *testing.T, h Harness) {
 	// The container engine may send the whole file before the context is cancelled, so the test also accepts a complete
 	// copy.
 	const size = 100_000
-	a := leaving(t, h, "0s", File{Path: "/out/a", Content: strings.Repeat("x", size)})
+	a := startWithFiles(t, h, "0s", File{Path: "/out/a", Content: strings.Repeat("x", size)})
 	a.exit()
 	ctx, cancel := context.WithCancel(t.Context())
 	content, err := a.c.CopyOut(ctx, "/out")
@@ -203,7 +206,8 @@ func copyEndsWithItsContext(t *testing.T, h Harness) {
 
 func writtenBytes(t *testing.T, h Harness) {
 	const size = 100_000
-	a := leaving(t, h, "1m", File{Path: "/some/where/large", Content: strings.Repeat("x", size)}, File{Path: "/link", Link: "/usr"})
+	a := startWithFiles(t, h, "1m", File{Path: "/some/where/large", Content: strings.Repeat("x", size)},
+		File{Path: "/link", Link: "/usr"})
 	a.until("left")
 	n, err := a.c.Written(t.Context())
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
