@@ -23,12 +23,12 @@ import (
 )
 
 const (
-	// block is the block size of the tar format.
-	block = 512
-	// trailer is the number of zero bytes at the end of a tar.
-	trailer     = 2 * block
-	permissions = 0o7777
-	pieceBytes  = 256 << 10
+	// blockBytes is the block size of the tar format.
+	blockBytes = 512
+	// trailerBytes is the number of zero bytes at the end of a tar.
+	trailerBytes = 2 * blockBytes
+	permissions  = 0o7777
+	chunkBytes   = 256 << 10
 )
 
 // Source is a container whose program has ended. CopyOut returns a tar of the file or directory at path, as
@@ -44,12 +44,12 @@ type Sink interface {
 	Reserve(n int64) bool
 }
 
-// CrowdSink is a Sink that wants to be told when the tar grows to a very large number of entries. Building such a tar
-// takes much memory, so the sink may limit how many of them are built at the same time.
+// CrowdSink is a Sink that is notified when the tar gets a very large number of entries. Building a tar with so many
+// entries takes much memory, so the sink may limit how many are built at the same time.
 type CrowdSink interface {
 	Sink
 	// Crowded is called once, when the number of entries exceeds task.MaxOutputsEntries. If Crowded returns an error,
-	// Outputs stops and fails with that error.
+	// the collection stops and fails with that error.
 	Crowded() error
 }
 
@@ -64,14 +64,18 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip limits how much the collector reads in order to get past a file that does not fit into the tar. The files
-// under one output path arrive as one stream, so skipping a file means reading all of it, even the holes of a sparse
-// file. If the file has more than maxSkip bytes, the collector instead drops the remaining files under that path.
-const maxSkip = 16 << 30
+// maxSkipBytes limits how much the collector reads to get past a file that does not fit into the tar. If the file is
+// larger, the collector gives up on the remaining files under the same output path.
+//
+// The files under one path arrive as one stream. So skipping a file means reading all of it, even the holes of a sparse
+// file.
+const maxSkipBytes = 16 << 30
 
-// ErrTimeout means that the time for collecting the files is over. To signal that, cancel the context of the function
-// Outputs with this cause. Outputs then returns an error, unless it was skipping a file too large for the tar. In that
-// case no file is half written, so it succeeds with the files collected so far.
+// ErrTimeout means that the time for collecting the files is over. The caller of [Outputs] passes it as the cause when
+// it cancels the context.
+//
+// The call then fails, with one exception. If it was skipping a file that is too large for the tar, no file is half
+// written. The call then succeeds with the files collected so far.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
 // ErrSpoolFull means that the sink has run out of space before the tar has reached its size limit. The spool is the
@@ -90,8 +94,8 @@ var ErrSpoolFull = errors.New(
 //
 // After an error from the source, the sink or ctx, the tar is unusable.
 func Outputs(ctx context.Context, from Source, paths []string, to Sink, l Limits) (task.Outputs, error) {
-	c := &collector{from: from, to: to, limits: l, sum: sha256.New(), linkable: make(map[nameHash]bool)}
-	if err := c.reserve(trailer); err != nil {
+	c := &collector{from: from, to: to, limits: l, sum: sha256.New(), inTar: make(map[nameHash]bool)}
+	if err := c.reserve(trailerBytes); err != nil {
 		return task.Outputs{}, err
 	}
 	for i, p := range paths {
@@ -102,18 +106,18 @@ func Outputs(ctx context.Context, from Source, paths []string, to Sink, l Limits
 		err := c.add(ctx, p)
 		switch {
 		case errors.Is(err, runtime.ErrNoPath):
-			c.done.Missing = append(c.done.Missing, i)
+			c.result.Missing = append(c.result.Missing, i)
 		case err != nil && ctx.Err() != nil:
 			return task.Outputs{}, fmt.Errorf("collect %s: %w", p, context.Cause(ctx))
 		case err != nil:
 			return task.Outputs{}, fmt.Errorf("collect %s: %w", p, err)
 		}
 	}
-	if err := c.write(make([]byte, trailer)); err != nil {
+	if err := c.write(make([]byte, trailerBytes)); err != nil {
 		return task.Outputs{}, err
 	}
-	c.done.SHA256 = [sha256.Size]byte(c.sum.Sum(nil))
-	return c.done, nil
+	c.result.SHA256 = [sha256.Size]byte(c.sum.Sum(nil))
+	return c.result, nil
 }
 
 type collector struct {
@@ -121,19 +125,19 @@ type collector struct {
 	to     Sink
 	limits Limits
 	sum    hash.Hash
-	// pieces holds two buffers for file content, so that one can be filled while the other is being hashed.
-	pieces [2][pieceBytes]byte
-	done   task.Outputs
-	// seen counts all entries, including the entries that were left out.
-	seen int
+	// chunks holds two buffers for file content, so that one can be filled while the other is being hashed.
+	chunks [2][chunkBytes]byte
+	result task.Outputs
+	// entriesRead counts the entries read from the container, including those that were left out.
+	entriesRead int
 	// reserved counts the bytes that have been reserved in the sink.
 	reserved int64
-	// linkable records the files seen so far, so that the target of a hard link can be checked. The value is true if
-	// the file is in the tar, and false if it did not fit. The keys are hashes of the names, which saves memory when
-	// there are many long names.
-	linkable map[nameHash]bool
-	// skipping is true if the last entry did not fit into the tar. Its content must still be read to reach the next
-	// entry.
+	// inTar has a key for each file seen so far. The value is true if the file is in the tar, and false if it did not
+	// fit. The map is used to check the targets of hard links. Its keys are hashes of the names, which saves memory
+	// when there are many long names.
+	inTar map[nameHash]bool
+	// skipping is true if the latest entry did not fit into the tar. The collector has to read and discard its content
+	// to reach the next entry.
 	skipping bool
 	// timedOut is true if the time for collecting ran out while an entry was being skipped.
 	timedOut bool
@@ -147,33 +151,33 @@ func hashOf(name string) nameHash {
 	return nameHash(sum[:])
 }
 
-// add writes the file or directory tree at path p to the tar. If p is a symbolic link, add follows the link.
-func (c *collector) add(ctx context.Context, p string) error {
-	err := c.addFrom(ctx, p, p)
-	if !errors.Is(err, errLink) {
+// add writes the file or directory tree at the requested path to the tar. If the path is a symbolic link, add follows
+// the link.
+func (c *collector) add(ctx context.Context, requested string) error {
+	err := c.addFrom(ctx, requested, requested)
+	if !errors.Is(err, errSymlink) {
 		return err
 	}
-	real, err := resolve(ctx, c.from, p)
+	resolved, err := resolve(ctx, c.from, requested)
 	if err != nil {
 		return err
 	}
-	return c.addFrom(ctx, real, p)
+	return c.addFrom(ctx, resolved, requested)
 }
 
-// errLink means that a requested output path is a symbolic link, which has to be resolved first.
-var errLink = errors.New("the path is a symbolic link")
+// errSymlink means that a requested output path is a symbolic link, which has to be resolved first.
+var errSymlink = errors.New("the path is a symbolic link")
 
-// addFrom copies a file or directory tree from the container to the tar. The parameter real is its path in the
-// container, and p is the path that it gets in the tar. If the tar has already exceeded its limit of entries, addFrom
-// only checks that the source exists.
-func (c *collector) addFrom(ctx context.Context, real, p string) error {
-	content, err := c.from.CopyOut(ctx, real)
+// addFrom reads a file or directory tree from the resolved path in the container, and writes it to the tar under the
+// requested path. If the limit of entries has already been exceeded, addFrom only checks that the resolved path exists.
+func (c *collector) addFrom(ctx context.Context, resolved, requested string) error {
+	content, err := c.from.CopyOut(ctx, resolved)
 	if err != nil {
 		return err
 	}
 	defer content.Close() // An error from Close does not affect the data that has been read.
 	in := tar.NewReader(content)
-	for c.seen <= c.limits.Entries {
+	for c.entriesRead <= c.limits.Entries {
 		h, err := in.Next()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -185,26 +189,26 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 			return err
 		}
 		c.skipping = false
-		if h.Typeflag == tar.TypeSymlink && path.Clean(h.Name) == path.Base(real) {
-			return errLink
+		if h.Typeflag == tar.TypeSymlink && path.Clean(h.Name) == path.Base(resolved) {
+			return errSymlink
 		}
-		c.seen++
-		if c.seen > c.limits.Entries {
-			c.done.Truncated = true
+		c.entriesRead++
+		if c.entriesRead > c.limits.Entries {
+			c.result.Truncated = true
 			return nil
 		}
-		if to, ok := c.to.(CrowdSink); ok && c.seen == task.MaxOutputsEntries+1 {
+		if to, ok := c.to.(CrowdSink); ok && c.entriesRead == task.MaxOutputsEntries+1 {
 			if err := to.Crowded(); err != nil {
 				return err
 			}
 		}
-		plain := rewrite(h, real, p)
-		if plain != nil && c.hasTarget(plain) {
-			if err := c.entry(plain, in); err != nil {
+		out := rewrite(h, resolved, requested)
+		if out != nil && c.hasTarget(out) {
+			if err := c.entry(out, in); err != nil {
 				return err
 			}
 		}
-		if c.skipping && h.Size > maxSkip {
+		if c.skipping && h.Size > maxSkipBytes {
 			return nil
 		}
 	}
@@ -212,14 +216,14 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 }
 
 // rewrite converts a header from the container into a header for the output tar. It keeps only the basic fields, and
-// renames the entry from the source path (real) to the requested path (p). It returns nil if the entry's type is not
-// supported, or if the entry or its hard link target lies outside the source path.
-func rewrite(h *tar.Header, real, p string) *tar.Header {
-	name, ok := rename(h.Name, real, p)
+// moves the entry from the resolved path to the requested path. It returns nil if the entry's type is not supported, or
+// if the entry or its hard link target lies outside the resolved path.
+func rewrite(h *tar.Header, resolved, requested string) *tar.Header {
+	name, ok := rename(h.Name, resolved, requested)
 	if !ok {
 		return nil
 	}
-	plain := &tar.Header{
+	out := &tar.Header{
 		Typeflag: h.Typeflag,
 		Name:     name,
 		Mode:     h.Mode & permissions,
@@ -229,32 +233,32 @@ func rewrite(h *tar.Header, real, p string) *tar.Header {
 	}
 	switch h.Typeflag {
 	case tar.TypeReg:
-		plain.Size = h.Size
+		out.Size = h.Size
 	case tar.TypeDir:
-		plain.Name += "/"
+		out.Name += "/"
 	case tar.TypeSymlink:
-		plain.Linkname = retarget(h, real, p)
+		out.Linkname = retarget(h, resolved, requested)
 	case tar.TypeLink:
-		plain.Linkname, ok = rename(h.Linkname, real, p)
+		out.Linkname, ok = rename(h.Linkname, resolved, requested)
 		if !ok {
 			return nil
 		}
 	default:
 		return nil
 	}
-	return plain
+	return out
 }
 
-// rename converts an entry's name in the container's tar into its name in the output tar. real is the path that was
-// read from the container, and p is the path that the task asked for. For example, if real is "/data/v2" and p is
-// "/out", then "v2/a.txt" becomes "out/a.txt". rename returns false for a name outside "v2".
-func rename(name, real, p string) (string, bool) {
+// rename converts an entry's name in the container's tar into its name in the output tar. For example, a task requests
+// "/out", a symbolic link that resolves to "/data/v2". The name "v2/a.txt" then becomes "out/a.txt". rename returns
+// false for a name outside "v2".
+func rename(name, resolved, requested string) (string, bool) {
 	name = path.Clean(name)
-	rest, ok := strings.CutPrefix(name, path.Base(real))
+	rest, ok := strings.CutPrefix(name, path.Base(resolved))
 	if !ok || rest != "" && rest[0] != '/' {
 		return "", false
 	}
-	return p[1:] + rest, true
+	return requested[1:] + rest, true
 }
 
 // hasTarget returns false for a hard link whose target has not been written to the tar. The target can't come later,
@@ -263,19 +267,19 @@ func (c *collector) hasTarget(h *tar.Header) bool {
 	if h.Typeflag != tar.TypeLink {
 		return true
 	}
-	there, known := c.linkable[hashOf(h.Linkname)]
-	if known && !there {
+	written, seen := c.inTar[hashOf(h.Linkname)]
+	if seen && !written {
 		c.leaveOut(h.Name, 0)
 	}
-	return there
+	return written
 }
 
 // leaveOut records in the result that a file did not fit into the tar. The file's name is shortened and made valid
 // UTF-8, because the result is stored in the cluster's replicated log.
 func (c *collector) leaveOut(name string, size int64) {
-	c.done.Truncated = true
-	c.done.LeftOutCount++
-	if len(c.done.LeftOut) == task.MaxLeftOut {
+	c.result.Truncated = true
+	c.result.LeftOutCount++
+	if len(c.result.LeftOut) == task.MaxLeftOut {
 		return
 	}
 	name = strings.ToValidUTF8("/"+name, "\uFFFD")
@@ -283,31 +287,31 @@ func (c *collector) leaveOut(name string, size int64) {
 		// The beginning is cut off, because the end of a path identifies the file best.
 		name = "..." + strings.ToValidUTF8(name[cut+len("..."):], "")
 	}
-	c.done.LeftOut = append(c.done.LeftOut, task.LeftOut{Path: name, Bytes: size})
+	c.result.LeftOut = append(c.result.LeftOut, task.LeftOut{Path: name, Bytes: size})
 }
 
-// entry writes one entry to the tar. If the entry would exceed the size limit, it is recorded as left out instead.
+// entry writes one entry to the tar. If the entry would exceed the size limit, the result reports it as left out.
 func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	var header bytes.Buffer
 	if err := tar.NewWriter(&header).WriteHeader(h); err != nil {
 		return err
 	}
-	padding := -h.Size & (block - 1)
-	whole := int64(header.Len()) + h.Size + padding
+	padding := -h.Size & (blockBytes - 1)
+	entryBytes := int64(header.Len()) + h.Size + padding
 	// h.Size is also checked on its own, because the sum above overflows if the size is huge.
-	if h.Size > c.limits.Bytes || whole > c.limits.Bytes-c.reserved {
+	if h.Size > c.limits.Bytes || entryBytes > c.limits.Bytes-c.reserved {
 		if h.Typeflag == tar.TypeDir {
-			// Directories are not recorded in LeftOut. If not even this directory's header fits, the files in it won't
-			// fit either, and each of them is recorded when it is reached.
-			c.done.Truncated = true
+			// The result's LeftOut list does not name directories. If not even this header fits, the directory's files
+			// won't fit either, and each of them is added to the list later.
+			c.result.Truncated = true
 			return nil
 		}
 		c.leaveOut(h.Name, h.Size)
-		c.linkable[hashOf(h.Name)] = false
+		c.inTar[hashOf(h.Name)] = false
 		c.skipping = true
 		return nil
 	}
-	if err := c.reserve(whole); err != nil {
+	if err := c.reserve(entryBytes); err != nil {
 		return err
 	}
 	if err := c.write(header.Bytes()); err != nil {
@@ -316,21 +320,21 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	if err := c.copy(content, h.Size); err != nil {
 		return err
 	}
-	c.done.Entries++
+	c.result.Entries++
 	if h.Typeflag != tar.TypeDir {
-		c.linkable[hashOf(h.Name)] = true
+		c.inTar[hashOf(h.Name)] = true
 	}
 	return c.write(make([]byte, padding))
 }
 
 // copy copies size bytes from content to the tar, and adds them to the tar's checksum. Hashing is the slowest part, so
-// each piece is hashed in the background while that piece is written and the next piece is read.
+// each chunk is hashed in the background while that chunk is written and the next one is read.
 func (c *collector) copy(content io.Reader, size int64) error {
 	var hashing sync.WaitGroup
 	defer hashing.Wait()
 	for i := 0; size > 0; i++ {
-		piece := c.pieces[i%2][:min(size, pieceBytes)]
-		_, err := io.ReadFull(content, piece)
+		chunk := c.chunks[i%2][:min(size, chunkBytes)]
+		_, err := io.ReadFull(content, chunk)
 		if errors.Is(err, io.EOF) {
 			return io.ErrUnexpectedEOF
 		}
@@ -338,9 +342,9 @@ func (c *collector) copy(content io.Reader, size int64) error {
 			return err
 		}
 		hashing.Wait()
-		hashing.Go(func() { c.sum.Write(piece) })
-		n, err := c.to.Write(piece)
-		c.done.Bytes += int64(n)
+		hashing.Go(func() { c.sum.Write(chunk) })
+		n, err := c.to.Write(chunk)
+		c.result.Bytes += int64(n)
 		size -= int64(n)
 		if err != nil {
 			return err
@@ -360,6 +364,6 @@ func (c *collector) reserve(n int64) error {
 func (c *collector) write(p []byte) error {
 	c.sum.Write(p)
 	n, err := c.to.Write(p)
-	c.done.Bytes += int64(n)
+	c.result.Bytes += int64(n)
 	return err
 }

@@ -141,8 +141,8 @@ func TestOnlyWhatIsWantedIsKept(t *testing.T) {
 func TestTarIsCutBeforeWhatDoesNotFit(t *testing.T) {
 	both := of(tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1000}, tar.Header{Typeflag: tar.TypeReg, Name: "o/2", Size: 1000})
 	one := int64(1024 + 512 + 1024)
-	// The header in this tar gives the file's size as 8 EiB, which is possible for a sparse file. Outputs must not try
-	// to read the file's content.
+	// This tar has only a header, which gives the file's size as 8 EiB. A sparse file can be that large. The collector
+	// must not try to read the file's content.
 	endless := func() (io.Reader, error) {
 		var b bytes.Buffer
 		err := tar.NewWriter(&b).WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1<<63 - 1})
@@ -219,14 +219,15 @@ func TestNamesOfWhatIsLeftOutAreLimited(t *testing.T) {
 	}
 }
 
-// Outputs skips a file that is too large by reading and discarding its content. If the time runs out during that, the
-// files that were collected so far are kept.
+// The collector skips a file that is too large by reading and discarding its content. If the time runs out while it is
+// skipping, the files collected so far are kept.
 func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	for name, cause := range map[string]error{"the time is over": collect.ErrTimeout, "the task is stopped": errors.New("stopped")} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		slow := func() (io.Reader, error) {
 			r, err := of(tar.Header{Typeflag: tar.TypeReg, Name: "o/a", Size: 5}, tar.Header{Typeflag: tar.TypeReg, Name: "o/b", Size: 90_000})()
-			return io.MultiReader(io.LimitReader(r, 50_000), ending(func() error { cancel(cause); return ctx.Err() })), err
+			return io.MultiReader(io.LimitReader(r, 50_000),
+				failingReader(func() error { cancel(cause); return ctx.Err() })), err
 		}
 		done, err := collect.Outputs(ctx, engine{"/o": slow, "/p": slow}, []string{"/o", "/p"}, &sink{space: 1 << 20}, collect.Limits{Bytes: 60_000, Entries: 9})
 		if cause != collect.ErrTimeout {
@@ -242,10 +243,10 @@ func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	}
 }
 
-// ending turns a function into a reader. Each Read calls the function and fails with the function's error.
-type ending func() error
+// failingReader is a reader whose Read calls the function and fails with the function's error.
+type failingReader func() error
 
-func (e ending) Read([]byte) (int, error) { return 0, e() }
+func (e failingReader) Read([]byte) (int, error) { return 0, e() }
 
 // Devices and pipes are not collected, but they still count towards the limit on the number of tar entries. A container
 // may have millions of them, and the limit keeps the collection from reading them all.
@@ -295,8 +296,8 @@ func TestTheReasonIsWhyItsTimeEnded(t *testing.T) {
 	}
 }
 
-// FuzzCollect passes arbitrary bytes to Outputs as the container's tar. The resulting tar must not exceed the size
-// limit, and must have no entry outside the requested path. It must also contain the target of each hard link.
+// FuzzCollect passes arbitrary bytes to collect.Outputs as the container's tar. The resulting tar must not exceed the
+// size limit, and must have no entry outside the requested path. It must also contain the target of each hard link.
 func FuzzCollect(f *testing.F) {
 	for _, seed := range []func() (io.Reader, error){
 		of(tar.Header{Typeflag: tar.TypeReg, Name: "o", Size: 1000}, tar.Header{Typeflag: tar.TypeLink, Name: "o/l", Linkname: "o"}),

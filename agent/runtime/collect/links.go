@@ -11,25 +11,25 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// maxSteps limits how many path elements are looked up while the symbolic links in one path are resolved. Each lookup
+// maxLookups limits how many path elements are looked up while the symbolic links in one path are resolved. Each lookup
 // is a call to the container engine.
-const maxSteps = 100
+const maxLookups = 100
 
 // resolve follows all symbolic links in the path p inside the container, and returns the resulting path. It returns
 // runtime.ErrNoPath if the target does not exist, or is not allowed as an output (such as "/" or a path in /proc).
 func resolve(ctx context.Context, from Source, p string) (string, error) {
-	real, rest := "/", strings.Split(p, "/")
-	for steps := 0; len(rest) > 0; {
+	resolved, rest := "/", strings.Split(p, "/")
+	for lookups := 0; len(rest) > 0; {
 		name := rest[0]
 		rest = rest[1:]
-		next := path.Join(real, name)
+		next := path.Join(resolved, name)
 		if name == "" || name == "." || name == ".." {
-			real = next
+			resolved = next
 			continue
 		}
-		steps++
+		lookups++
 		forbidden := slices.Contains([]string{"/proc", "/sys", "/dev", initwire.Dir}, next)
-		if steps > maxSteps || forbidden {
+		if lookups > maxLookups || forbidden {
 			return "", runtime.ErrNoPath
 		}
 		target, err := readLink(ctx, from, next)
@@ -37,17 +37,17 @@ func resolve(ctx context.Context, from Source, p string) (string, error) {
 		case err != nil:
 			return "", err
 		case target == "":
-			real = next
+			resolved = next
 			continue
 		case path.IsAbs(target):
-			real = "/"
+			resolved = "/"
 		}
 		rest = append(strings.Split(target, "/"), rest...)
 	}
-	if real == "/" {
+	if resolved == "/" {
 		return "", runtime.ErrNoPath
 	}
-	return real, nil
+	return resolved, nil
 }
 
 // readLink returns the target of the symbolic link at p. It returns "" if p is not a symbolic link.
@@ -64,24 +64,23 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the target that a symbolic link gets in the archive of a task's result files. p is a path that the
-// task has asked for, and the parameter real is the same path with its symbolic links resolved. The archive stores the
-// files under p, so a link whose target begins with the resolved path would break. retarget replaces that beginning
-// with p, and returns other targets unchanged. For example, if p is "/out" and resolves to "/data/v2", the target
-// "/data/v2/a" becomes "/out/a".
-func retarget(link *tar.Header, real, p string) string {
+// retarget returns the target that a symbolic link gets in the output tar. The tar stores the files of the resolved
+// path under the requested path, so a target inside the resolved path has to move too. Other targets stay unchanged.
+//
+// For example, a task requests "/out", which resolves to "/data/v2". The target "/data/v2/a" then becomes "/out/a".
+func retarget(link *tar.Header, resolved, requested string) string {
 	target := link.Linkname
-	// A relative target can also need rewriting. If real is "/data/v2", the link "v2/a" may point to "../v2/b". Such a
-	// target is made absolute ("/data/v2/b"), so that the code below rewrites it. The variable up holds as many "../"
-	// as lead from the link to the parent directory ("/data").
-	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
-	rest, ok := strings.CutPrefix(target, up)
-	if ok && real != p && rest == path.Clean(rest) {
-		target = path.Join(path.Dir(real), rest)
+	// A relative target can leave the resolved directory and enter it again by name. For example, the link "/data/v2/a"
+	// may point to "../v2/b". Make that target absolute ("/data/v2/b"), so that it is rewritten below. toParent is the
+	// series of "../" that leads from the link to "/data".
+	toParent := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
+	rest, ok := strings.CutPrefix(target, toParent)
+	if ok && resolved != requested && rest == path.Clean(rest) {
+		target = path.Join(path.Dir(resolved), rest)
 	}
-	rest, ok = strings.CutPrefix(target, real)
+	rest, ok = strings.CutPrefix(target, resolved)
 	if ok && (rest == "" || rest[0] == '/') {
-		return p + rest
+		return requested + rest
 	}
 	return link.Linkname
 }

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ImpliedMark is an extended attribute for directories in an unpacked layer. A layer's tar archive may list a file
-// without listing its parent directory. The agent then creates the directory and sets this attribute, to record that
-// the directory's owner and mode did not come from the tar.
+// ImpliedMark is an extended attribute for directories in an unpacked layer. It means that the directory's owner and
+// mode did not come from the layer's tar. A tar may list a file without listing its parent directory. The agent then
+// creates the directory itself and sets this attribute.
 //
-// The prefix "trusted." keeps the attribute from being forged. Such attributes in a tar are ignored during unpacking,
-// and containers lack the capability SYS_ADMIN that is needed to set them.
+// The prefix "trusted." keeps the attribute from being forged. Unpacking ignores "trusted." attributes in a tar, and
+// containers lack the capability SYS_ADMIN that is needed to set them.
 const ImpliedMark = "trusted.ecs.implied"
 
 // HasMark reports whether the file at path has the given extended attribute.
@@ -26,12 +26,12 @@ func HasMark(path, attribute string) bool {
 }
 
 // Subdirectory looks up a subdirectory in several layers as overlayfs does, without following symbolic links. parents
-// lists the parent directory's path in each layer, top layer first. marks is the prefix of overlayfs's extended
+// lists the parent directory's path in each layer, top layer first. xattrPrefix is the prefix of overlayfs's extended
 // attributes, such as "trusted.overlay.".
 //
 // The result dirs lists the subdirectories that overlayfs would merge, top layer first. opaque is true if the search
 // stopped early at a file or an opaque directory, either of which hides the name in all lower layers.
-func Subdirectory(parents []string, name, marks string) (dirs []string, opaque bool) {
+func Subdirectory(parents []string, name, xattrPrefix string) (dirs []string, opaque bool) {
 	for _, parent := range parents {
 		dir := filepath.Join(parent, name)
 		info, err := os.Lstat(dir)
@@ -42,7 +42,7 @@ func Subdirectory(parents []string, name, marks string) (dirs []string, opaque b
 			return dirs, true
 		}
 		dirs = append(dirs, dir)
-		if HasMark(dir, marks+"opaque") {
+		if HasMark(dir, xattrPrefix+"opaque") {
 			return dirs, true
 		}
 	}

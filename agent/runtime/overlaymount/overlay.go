@@ -27,11 +27,12 @@ type Layers struct {
 	Options []string `json:"options"`
 }
 
-// LayersOf returns the layers below a container's writable layer. It returns no layers if the mount is not an overlay.
+// LayersOf returns the read-only layers of m, the mount of a container's root. It returns no layers if m is not an
+// overlay.
 //
 // Docker keeps each layer at a path like BASE/ID/NAME, in both its classic image store and its containerd store.
-// LayersOf normally finds BASE from the path of the writable layer. If an image has many layers, Docker mounts it with
-// paths relative to BASE. LayersOf then assumes that BASE is driverDir, the directory of Docker's storage driver.
+// LayersOf normally takes BASE from the absolute path of the writable layer. But for an image with many layers, Docker
+// uses paths relative to BASE. LayersOf then assumes that BASE is driverDir, the directory of Docker's storage driver.
 func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 	l := Layers{Base: driverDir}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
@@ -48,12 +49,11 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// Without the option redirect_dir, overlayfs refuses to rename a directory that comes from the image. Programs
-	// expect such a rename to work inside a volume, because Docker mounts volumes outside the overlay. But in a
-	// container that is started without Docker, volumes are part of the overlay, so the option is needed.
+	// The option redirect_dir lets a program rename a directory that comes from the image. Programs expect that to work
+	// inside a volume, because Docker mounts volumes outside the overlay. But in a container that is started without
+	// Docker, volumes are part of the overlay.
 	//
-	// If Docker runs in a user namespace, the mount has the option userxattr. The kernel refuses to combine the two
-	// options, so redirect_dir is then left out.
+	// The kernel refuses to combine redirect_dir with userxattr, which is set if Docker runs in a user namespace.
 	if !l.UserXattr() {
 		l.Options = append(l.Options, "redirect_dir=on")
 	}
@@ -80,9 +80,9 @@ func Isolated(do func() error) error {
 		// can then run in the new mount namespace.
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// The main thread must not enter the new namespace. That thread never ends, and /proc/self shows its mounts
-			// as those of the whole process. Keep the main thread locked to this goroutine and call Isolated again,
-			// which then has to use another thread.
+			// The main thread must not enter the new namespace, because that thread never ends and /proc/self shows its
+			// mounts as those of the whole process. While this goroutine keeps the main thread locked, the nested call
+			// of Isolated has to use another thread.
 			defer runtime.UnlockOSThread()
 			done <- Isolated(do)
 			return
