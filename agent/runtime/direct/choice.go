@@ -50,18 +50,18 @@ type choice struct {
 	life       *container.Lifetime
 	log        *slog.Logger
 
-	probe docker.FeatureProbe
-	on    atomic.Bool
-	index atomic.Int32 // index is the position of the chosen OCI runtime in the result of ociPrograms.
-	// While the method try tests the OCI runtimes, this field holds the id of the image of the test containers. At
-	// other times it is empty.
-	trying atomic.Value
+	probe          docker.FeatureProbe
+	probeSucceeded atomic.Bool
+	programIndex   atomic.Int32 // programIndex selects the chosen OCI runtime from the result of ociPrograms.
+	// testImage holds the image id of the probe's test containers while the probe tests the OCI runtimes. At other
+	// times it is empty.
+	testImage atomic.Value
 }
 
 // program returns the path of the chosen OCI runtime, or "" if this process can't use any.
 func (c *choice) program() string {
 	if programs, err := ociPrograms(); err == nil {
-		return programs[c.index.Load()]
+		return programs[c.programIndex.Load()]
 	}
 	return ""
 }
@@ -73,18 +73,17 @@ func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAu
 // A container needs Docker if it has a file system quota or runs in gVisor. A container that allows setuid programs
 // also needs Docker if the agent has no_new_privs set, because a directly started container would inherit that flag.
 //
-// c.probe tests whether direct starts work on this machine, and remembers the result. If it has no result yet,
-// startsDirectly runs it and waits. startsDirectly returns an error if c.mode is ModeDirect and direct starts do not
-// work.
+// If it is not known yet whether direct starts work on this machine, startsDirectly runs the probe and waits for it. It
+// returns an error if c.mode is ModeDirect and direct starts do not work.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
-	isProbe := s.Image != "" && c.trying.Load() == s.Image
+	isProbe := s.Image != "" && c.testImage.Load() == s.Image
 	if c.wanted() && c.probe.Last() == nil && !isProbe {
-		c.choose(ctx, engine.Info)
+		c.runProbe(ctx, engine.Info)
 	}
 	if !hasPlainRuntime(engine.Info) || s.Isolation != "" || engine.SetsQuota(s.Resources) || s.AllowSetuid && privilege.NoNewPrivs() {
 		return false, nil
 	}
-	works := c.on.Load() || isProbe
+	works := c.probeSucceeded.Load() || isProbe
 	if !works && c.mode == ModeDirect {
 		return false, errors.New("the agent's runtime is direct, and its probe of direct starts has not succeeded")
 	}
@@ -92,9 +91,9 @@ func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker
 }
 
 // startFailed reports a failed container start to c.prober, which then checks whether the node can start containers at
-// all. It does nothing while c.try is testing the OCI runtimes, because failures are expected then.
+// all. It does nothing while the OCI runtimes are being tested, because failures are expected then.
 func (c *choice) startFailed(err error) {
-	if image, _ := c.trying.Load().(string); image == "" {
+	if image, _ := c.testImage.Load().(string); image == "" {
 		c.prober.StartFailed(err)
 	}
 }
@@ -116,10 +115,10 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	// c.probe tests whether containers can be started without Docker. Run it if it has not succeeded yet and is due.
-	// Also run it if it has succeeded but containers now fail to start, for example after an upgrade of Docker.
-	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil {
-		c.choose(ctx, engine)
+	// Run the probe of direct starts if it has not succeeded yet and is due. Also run it if it has succeeded but
+	// containers now fail to start, for example after an upgrade of Docker.
+	if c.probe.Needed() || c.probeSucceeded.Load() && c.prober.Verdict() != nil {
+		c.runProbe(ctx, engine)
 	}
 	switch found := c.probe.Last(); {
 	case found == nil: // It is not known yet whether direct starts work. c.startsDirectly waits to find out.
@@ -141,17 +140,17 @@ func (c *choice) explain(why error, e *runtime.Engine) error {
 	return nil
 }
 
-// choose tests whether containers can be started without Docker, and stores the answer in c.on. It waits for the test
-// until ctx ends.
-func (c *choice) choose(ctx context.Context, engine system.Info) {
+// runProbe tests whether containers can be started without Docker, and stores the answer in c.probeSucceeded. It waits
+// for the test until ctx ends.
+func (c *choice) runProbe(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
 		// Starting a container without Docker requires a parent cgroup. If there is none, the agent falls back to
 		// Docker, even for a test container. A test of the OCI runtimes would then prove nothing, so it is skipped.
 		if oci.CheckParent() != nil {
 			return nil
 		}
-		err := c.try(ctx, engine)
-		c.on.Store(err == nil)
+		err := c.pickProgram(ctx, engine)
+		c.probeSucceeded.Store(err == nil)
 		if err != nil && (ctx.Err() != nil || c.engine.Away(ctx)) {
 			return nil
 		}
@@ -159,9 +158,9 @@ func (c *choice) choose(ctx context.Context, engine system.Info) {
 	})
 }
 
-// try chooses the first OCI runtime that can start a container. An installed runtime may not work: an old crun refuses
-// the container configuration that a new engine writes.
-func (c *choice) try(ctx context.Context, engine system.Info) error {
+// pickProgram chooses the first OCI runtime that can start a container. An installed runtime may not work: an old crun
+// refuses the container configuration that a new Docker writes.
+func (c *choice) pickProgram(ctx context.Context, engine system.Info) error {
 	programs, err := ociPrograms()
 	if err != nil {
 		return err
@@ -173,22 +172,21 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// The test containers copy their configuration from a Docker container with the same empty image. acquire waits
-		// until Docker has started that container. ctx must not cut the wait short, because the image is removed when
-		// this function returns, and the removal would fail while Docker is still starting the container. Only the
-		// agent's shutdown interrupts the wait.
+		// acquire waits until Docker has started the container whose configuration the test containers copy. Only the
+		// agent's shutdown may interrupt the wait, not ctx. The reason is that the empty image is removed when this
+		// function returns, and the removal would fail while Docker is starting a container from it.
 		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}
 		defer c.references.release(s.Image)
-		c.trying.Store(s.Image)
-		defer c.trying.Store("")
+		c.testImage.Store(s.Image)
+		defer c.testImage.Store("")
 		for i, program := range programs {
 			if err = oci.CheckVersion(ctx, program); err != nil {
 				c.log.Warn("an OCI runtime is not used", "runtime", program, "why", err)
 				continue
 			}
-			c.index.Store(int32(i))
+			c.programIndex.Store(int32(i))
 			if err = c.prober.StartAndRemove(ctx, s); err == nil {
 				// crun compiles the seccomp filter during the first start, and later starts reuse the compiled filter.
 				// A second start is needed to test that reuse.

@@ -15,7 +15,8 @@ func TestANodeTakesNoTasksBeforeReferencesFillItsBridge(t *testing.T) {
 	}{{1, 1016, "n", false}, {400, 400, "n", false}, {500, 500, "n", true}, {1000, 1000, "", false}} {
 		ts := &references{usedBy: map[string]*reference{}}
 		for i := range c.containers {
-			made, _ := ts.use(task.Shape{Image: fmt.Sprint(i % c.images)}, attachment{network: c.network}, fmt.Sprint(i))
+			made, _ := ts.findOrAdd(task.Shape{Image: fmt.Sprint(i % c.images)},
+				networkSettings{name: c.network}, fmt.Sprint(i))
 			ts.release(string(made.attemptID.Task))
 		}
 		if why := ts.crowding(1023); (why != "") != c.crowded {

@@ -97,7 +97,7 @@ func TestDirectConformance(t *testing.T) {
 func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	c := rootEngine(t)
 	want := "runc"
-	if hasFitCrun(t) {
+	if hasRecentCrun(t) {
 		want = "crun"
 	}
 	if e, err := directRuntime(t, c, newCluster(t, c), false).Probe(t.Context()); err != nil || e.Direct != want {
@@ -105,9 +105,9 @@ func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
 	}
 }
 
-// hasFitCrun reports whether crun 1.8.1 or later is installed. According to the manual, the agent must then use crun.
-// hasFitCrun checks the version itself instead of asking package oci, so that a bug in that package can't hide itself.
-func hasFitCrun(t *testing.T) bool {
+// hasRecentCrun reports whether crun 1.8.1 or later is installed. The documentation promises that the agent then uses
+// crun. The function does not use the version check of package oci, so that the test notices a bug in that check.
+func hasRecentCrun(t *testing.T) bool {
 	said, err := exec.CommandContext(t.Context(), "crun", "--version").Output()
 	if errors.Is(err, exec.ErrNotFound) {
 		return false
@@ -180,10 +180,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 
 // ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next.
 //
-// ociConfig keeps only the first entries in the list of resource limits. The parameter rlimits says how many. The other
-// entries exist only for a container that was started without Docker. They spell out the limits that Docker's
-// containers inherit from the daemon.
-func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
+// It also cuts the list of rlimits to its first keepRlimits entries. Only a container that was started without Docker
+// has more entries. They set the limits that Docker's containers inherit from the daemon.
+func ociConfig(t *testing.T, dir string, keepRlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
 	if err == nil {
@@ -217,26 +216,26 @@ func ociConfig(t *testing.T, dir string, rlimits int) (config map[string]any) {
 	// PATH depends on the image, so it may differ between the two containers. The difference is harmless: this is the
 	// environment of ecs-init, which does not use PATH.
 	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") })
-	// The resource limits that are dropped here are still tested: another check compares /proc/self/limits in the two
-	// containers.
-	process["rlimits"] = process["rlimits"].([]any)[:rlimits]
+	// The rlimits that are dropped here are tested elsewhere, by comparing /proc/self/limits in the two containers.
+	process["rlimits"] = process["rlimits"].([]any)[:keepRlimits]
 	return config
 }
 
-// compareConfigs compares the OCI configurations of two containers. The parameter theirs is a container that Docker
-// started. The parameter ours is a container that the agent started without Docker.
-func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours *waiting) {
+// compareConfigs compares the OCI configurations of a container that Docker started and a container that the agent
+// started without Docker.
+func compareConfigs(t *testing.T, c *client.Client, cluster string, byDocker, byAgent *waiting) {
 	t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, byDocker.request.AttemptID).State.Pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	shim, dir := strings.Fields(string(stat))[3], directDirs(t, c, cluster, string(ours.request.AttemptID.Task)+".")[0]
+	shim, dir := strings.Fields(string(stat))[3],
+		directDirs(t, c, cluster, string(byAgent.request.AttemptID.Task)+".")[0]
 	// The engine always sets the limit on core dumps, and sets nofile if the task asks for it.
-	rlimits := 1 + strings.Count(ours.request.Spec.Shape().Ulimits, "nofile")
+	rlimits := 1 + strings.Count(byAgent.request.Spec.Shape().Ulimits, "nofile")
 	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
-	// The first container that is started without Docker lists the same seccomp rules as Docker's container. Later ones
-	// have no rules to compare. They have an annotation instead, which holds the filter that crun has compiled.
+	// The seccomp rules can be compared only for the first container that is started without Docker. In later ones, an
+	// annotation with the filter that crun has compiled replaces the rules.
 	if notes, _ := got["annotations"].(map[string]any); notes["run.oci.seccomp_bpf_data"] != nil {
 		if delete(notes, "run.oci.seccomp_bpf_data"); len(notes) == 0 {
 			delete(got, "annotations")
@@ -244,7 +243,7 @@ func compareConfigs(t *testing.T, c *client.Client, cluster string, theirs, ours
 		delete(want["linux"].(map[string]any)["seccomp"].(map[string]any), "syscalls")
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("with %+v the configuration differs (-engine +direct):\n%s", ours.request.Spec.Resources, diff)
+		t.Errorf("with %+v the configuration differs (-engine +direct):\n%s", byAgent.request.Spec.Resources, diff)
 	}
 }
 
@@ -396,7 +395,7 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 }
 
 // A task is started without Docker, and the agent then restarts in ModeDocker. The agent must keep the task running.
-// Until the task ends, the agent must also keep the idle Docker container that served as the task's template. That
+// Until the task ends, the agent must also keep the idle Docker container whose configuration the task has copied. That
 // container stops Docker from removing the image layers that the task uses.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)

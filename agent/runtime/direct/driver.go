@@ -51,9 +51,9 @@ type driver struct {
 	unpacked   *unpackedImages
 	ports      *portRemover
 	dirName    string
-	// The field used holds the path of the directory for containers that are started without Docker. It is nil until
-	// such a container is built or listed.
-	used atomic.Pointer[string]
+	// containersDir is the path of the directory for containers that are started without Docker. It is nil until the
+	// first of those containers is built or listed.
+	containersDir atomic.Pointer[string]
 }
 
 // Build implements container.Driver. It prefers to make a container that the agent starts without Docker. If that is
@@ -81,12 +81,12 @@ func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend
 	return d.fallback.Build(ctx, p)
 }
 
-// build makes a container that will be started without Docker. It copies the configuration from an idle Docker
-// container with the same settings, called a reference container. build calls Docker only if there is no such reference
-// container yet.
+// build makes a container that will be started without Docker. It copies the configuration from a reference container,
+// an idle Docker container with the same settings. build calls Docker only if the reference container does not exist
+// yet.
 func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info) (container.Backend, error) {
 	dir := filepath.Join(docker.DataDir(engine), d.dirName)
-	d.used.Store(&dir)
+	d.containersDir.Store(&dir)
 	earlier, err := container.NamesOf(dir, p.AttemptID)
 	for _, other := range earlier {
 		err = errors.Join(err, d.Remove(ctx, other))
@@ -96,38 +96,38 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 	}
 	id := filepath.Base(p.Dir.Path)
 	shape := p.Shape
-	own, err := d.unpacked.read(shape.Image)
+	unpacked, err := d.unpacked.read(shape.Image)
 	if err != nil {
 		return nil, err
 	}
-	if own != nil {
-		// The agent has unpacked this image itself, but its lower layers may belong to an image in Docker (own.Base).
-		// Run that image in the reference container, the idle Docker container whose configuration is copied below.
-		// Docker then does not delete those layers.
-		shape.Image = own.Base
+	if unpacked != nil {
+		// An image that the agent has unpacked may reuse the lower layers of a Docker image, unpacked.Base. Let the
+		// reference container run that Docker image, so that Docker does not delete the layers.
+		shape.Image = unpacked.Base
 	}
-	from, err := d.references.acquire(ctx, shape, id)
+	ref, err := d.references.acquire(ctx, shape, id)
 	if err != nil {
-		return nil, own.withoutBase(err)
+		return nil, unpacked.handleLostBase(err)
 	}
 	record := container.Record{Container: id, Direct: filepath.Join(dir, id)}
-	image := from.Image
-	if own == nil {
-		record.Reference, record.StopSignal = string(from.attemptID.Task), from.stopSignal
+	image := ref.Image
+	if unpacked == nil {
+		record.Reference, record.StopSignal = string(ref.attemptID.Task), ref.stopSignal
 	} else {
-		record.SharedReference, record.StopSignal = string(from.attemptID.Task), own.settings.StopSignal
-		image, err = own.pin(record.Direct, from.Image)
+		record.SharedReference, record.StopSignal = string(ref.attemptID.Task), unpacked.settings.StopSignal
+		image, err = unpacked.pin(record.Direct, ref.Image)
 	}
 	image.Resumed = p.Resumed
 	var made *oci.Container
 	if err == nil {
-		made, err = from.Create(record.Direct, image, oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce}, limitsOf(p.Shape, engine))
+		made, err = ref.Create(record.Direct, image, oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce},
+			limitsOf(p.Shape, engine))
 	}
 	if err != nil {
 		d.references.release(id)
 		return nil, errors.Join(err, os.RemoveAll(record.Direct))
 	}
-	return &backend{Container: made, driver: d, reference: from, record: record}, nil
+	return &backend{Container: made, driver: d, reference: ref, record: record}, nil
 }
 
 func (d *driver) Find(ctx context.Context, r container.Record) (container.Backend, task.AttemptID, error) {
@@ -141,8 +141,8 @@ func (d *driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return &backend{Container: oci.At(r.Direct), driver: d, record: r}, t, nil
 }
 
-// List returns this agent's containers, whether or not Docker has started them. The reference containers, which are
-// idle Docker containers that serve as templates for the others, are returned separately.
+// List returns this agent's containers, whether or not Docker has started them. The reference containers, which run no
+// task, are returned separately.
 func (d *driver) List(ctx context.Context) (containers, references []container.Summary, err error) {
 	if containers, references, err = d.fallback.List(ctx); err != nil {
 		return nil, nil, err
@@ -161,7 +161,7 @@ func (d *driver) List(ctx context.Context) (containers, references []container.S
 	var direct []container.Summary
 	for _, id := range ids {
 		if t, ok := container.AttemptIDOfDir(id); ok {
-			d.used.Store(&dir)
+			d.containersDir.Store(&dir)
 			direct = append(direct, container.Summary{ID: id, AttemptID: t})
 		}
 	}
@@ -174,9 +174,9 @@ func (d *driver) Remove(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, docker.RemoveTimeout)
 	defer cancel()
-	// d.used is not nil here. The id of a container that runs without Docker can only have come from d.List or d.build,
-	// and both set d.used.
-	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id)))
+	// d.containersDir is not nil here. The id of a container that runs without Docker can only have come from d.List or
+	// d.build, and both set the field.
+	return d.remove(ctx, oci.At(filepath.Join(*d.containersDir.Load(), id)))
 }
 
 func (d *driver) remove(ctx context.Context, c *oci.Container) error {
@@ -191,7 +191,7 @@ func (d *driver) remove(ctx context.Context, c *oci.Container) error {
 
 // removeEmptyDir removes the directory for containers that are started without Docker, if it is empty.
 func (d *driver) removeEmptyDir(ctx context.Context) {
-	if dir := d.used.Load(); dir != nil {
+	if dir := d.containersDir.Load(); dir != nil {
 		if ids, err := oci.List(*dir); err == nil && len(ids) == 0 {
 			_, _ = oci.RemoveAll(ctx, *dir) // If this fails, Cleanup removes the directory later.
 		}
@@ -234,11 +234,10 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// b.reference is the idle Docker container that served as this container's template. A failed start may mean
-		// that its files or network bridge are broken, so it is replaced. But the task itself may be at fault, and each
-		// replacement makes other tasks wait. A recently created b.reference is therefore kept, so that a task that
-		// keeps failing cannot cause constant replacements.
-		if err != nil && ctx.Err() == nil && time.Since(b.reference.made) > referenceDoubted {
+		// After a failed start, replace the reference container that this container was copied from. Its files or its
+		// network bridge may be broken. But the task may be at fault instead, and each replacement makes other tasks
+		// wait. The minimum age keeps a task that always fails from causing constant replacements.
+		if err != nil && ctx.Err() == nil && time.Since(b.reference.createdAt) > minAgeToReplace {
 			b.driver.references.retire(b.reference)
 		}
 	}()
@@ -246,11 +245,11 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 		return true, err
 	}
 	port, err := connect(b.Container, b.reference.bridge)
-	// The scheduler places no more tasks here than the network bridge has ports. The bridge can still be full for a
-	// while, because two other kinds of container hold ports: those of ended tasks, and reference containers (idle
-	// Docker containers that serve as templates). The loop removes the unused reference containers and retries.
+	// If the network bridge is full, free some ports by removing unused reference containers, and retry. The scheduler
+	// places no more tasks here than the bridge has ports. But reference containers and the containers of ended tasks
+	// hold ports too, so the bridge can be full for a while.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
-		b.driver.references.drop(ctx, func(t *reference) bool { return t.attached.network != "" })
+		b.driver.references.removeUnused(ctx, func(ref *reference) bool { return ref.network.name != "" })
 		port, err = connect(b.Container, b.reference.bridge)
 	}
 	b.port.Store(&port)
@@ -269,9 +268,11 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
 }
 
-// KilledFromOutside returns SIGKILL if the container's PID 1 was killed by that signal, and otherwise 0. The kernel
-// does not let processes in a container send SIGKILL to their PID 1, so that signal always comes from outside. Other
-// signals could have come from inside, so they count as an ordinary end of the program.
+// KilledFromOutside returns SIGKILL if the container's PID 1 was killed by that signal, and otherwise 0. If the exit
+// code is unknown, it assumes SIGKILL when PID 1 has reported the program's start but not its exit.
+//
+// SIGKILL always comes from outside, because the kernel does not let a container's processes send it to their PID 1.
+// Other signals could have come from inside, so they count as an ordinary end of the program.
 func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
 	if reported.Exit {
 		return 0, nil
@@ -290,10 +291,9 @@ func (b *backend) LayerSize(ctx context.Context, _ string) (runtime.Written, err
 	return container.OverlayUse(ctx, b.UpperDir(), b.WorkDir())
 }
 
-// Origin describes the image from which the container was started. If the agent has unpacked that image itself, Origin
-// reads the image's record from the container's directory. Otherwise it asks Docker for the image of the reference
-// container, the Docker container that served as this container's template. Neither kind of image can be removed from
-// the node while the container exists.
+// Origin describes the image from which the container was started. If the agent has unpacked that image itself, the
+// description is in a file in the container's directory. Otherwise the container has the same image as its reference
+// container, and Origin asks Docker. Neither kind of image can be removed from the node while the container exists.
 func (b *backend) Origin(ctx context.Context) (runtime.Origin, error) {
 	if b.record.SharedReference != "" {
 		return pinnedOrigin(b.Container)

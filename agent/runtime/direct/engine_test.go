@@ -28,11 +28,10 @@ import (
 	"ecs/test/images"
 )
 
-// initBinary is the path of the ecs-init that runs in the tests' containers. outer is the client of the tests' fence,
-// the server that kills containers whose lease has ended.
 var (
-	initBinary string
-	outer      *fence.Client
+	// initBinary is the path of the ecs-init that runs in the tests' containers.
+	initBinary  string
+	fenceClient *fence.Client
 )
 
 // installInit builds ecs-init and ecs-helper when the first test needs them.
@@ -51,10 +50,10 @@ func setUp(m *testing.M) int {
 	initBinary = filepath.Join(dir, "ecs-init")
 	ctx, cancel := context.WithCancel(context.Background())
 	log := slog.New(slog.DiscardHandler)
-	outer = fence.New(filepath.Join(dir, "fence"), log)
+	fenceClient = fence.New(filepath.Join(dir, "fence"), log)
 	server := fence.NewServer(fence.ServerConfig{Socket: filepath.Join(dir, "fence"), StateDir: filepath.Join(dir, "entries"), Log: log})
 	var both sync.WaitGroup
-	for _, run := range []func(context.Context) error{server.Run, outer.Run} {
+	for _, run := range []func(context.Context) error{server.Run, fenceClient.Run} {
 		both.Go(func() {
 			if err := run(ctx); err != nil && ctx.Err() == nil {
 				fmt.Fprintln(os.Stderr, "fence:", err)
@@ -87,8 +86,8 @@ func engine(t testing.TB) *client.Client {
 	return c
 }
 
-// signalsInit skips the test unless it runs as root. Tests that send signals to a container's PID 1 call it first.
-func signalsInit(t *testing.T) {
+// skipUnlessRoot skips the test unless it runs as root. Tests that send signals to a container's PID 1 call it first.
+func skipUnlessRoot(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("sending a signal to a container's init needs root")
@@ -124,8 +123,8 @@ func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
 		t.Fatal(err)
 	}
 	cfg.InitBinary = initBinary
-	if os.Geteuid() == 0 { // The fence, which kills containers whose lease has ended, serves only root.
-		cfg.Fence = outer
+	if os.Geteuid() == 0 { // The fence serves only root.
+		cfg.Fence = fenceClient
 	}
 	if cfg.Metrics == nil {
 		cfg.Metrics = measure.Discard()
@@ -148,9 +147,9 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			// The names that are allowed below belong to no single task, so they may remain. The prefix "template-"
-			// marks reference containers, the long-lived containers whose configuration is copied for new ones. They
-			// used to be called templates, and the prefix is kept because existing nodes have it on disk.
+			// Files with the names below belong to no single task, so they may remain. The prefix "template-" marks
+			// reference containers, the long-lived containers whose configuration is copied for new ones. That prefix
+			// can't be changed, because existing nodes have it on disk.
 			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" {
 				t.Errorf("left in the state directory: %s", e.Name())
 			}

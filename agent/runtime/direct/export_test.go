@@ -9,11 +9,11 @@ import (
 )
 
 // SkipDirectProbe makes r skip its check of whether containers can be started without Docker Engine. It copies the
-// result from tried, a Runtime that has already run the check. That saves half a second in each test.
-func (r *Runtime) SkipDirectProbe(tried *Runtime) {
-	r.choice.index.Store(tried.choice.index.Load())
-	r.choice.probe.Run(r.life, r.life, func(context.Context) *docker.ProbeResult { return tried.choice.probe.Last() })
-	r.choice.on.Store(tried.choice.on.Load())
+// result from probed, a Runtime that has already run the check. That saves half a second in each test.
+func (r *Runtime) SkipDirectProbe(probed *Runtime) {
+	r.choice.programIndex.Store(probed.choice.programIndex.Load())
+	r.choice.probe.Run(r.life, r.life, func(context.Context) *docker.ProbeResult { return probed.choice.probe.Last() })
+	r.choice.probeSucceeded.Store(probed.choice.probeSucceeded.Load())
 }
 
 // RetireReferences stops the runtime from using its current reference containers, as happens when Docker Engine stops.

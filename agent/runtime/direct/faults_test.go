@@ -109,7 +109,7 @@ func TestLostEngineEndsNothing(t *testing.T) {
 // restarted.
 func TestContainerThatEndsWithoutAWord(t *testing.T) {
 	t.Parallel()
-	signalsInit(t)
+	skipUnlessRoot(t)
 	c := engine(t)
 	for _, cut := range []bool{false, true} {
 		g := newGate(t, c)

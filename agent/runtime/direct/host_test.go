@@ -52,8 +52,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// Policy.Closed denies tasks every non-public address. Clusters of earlier releases run without it. It does not
-	// depend on the mode, but tying it to the mode lets the two runs of this test cover both values.
+	// Policy.Closed denies tasks every non-public address. Both values need testing, because clusters of earlier
+	// releases run with false. The setting is unrelated to the mode, but this test runs once in each mode, so each run
+	// takes one value.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {

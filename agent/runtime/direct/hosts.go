@@ -14,28 +14,29 @@ import (
 	"ecs/agent/runtime/egress"
 )
 
-// hostLists implements the network mode task.NetworkHosts on this node. In that mode, a task can reach only the hosts
+// allowlists implements the network mode task.NetworkHosts on this node. In that mode, a task can reach only the hosts
 // on its allowlist.
-type hostLists struct {
+type allowlists struct {
 	// service enforces the allowlists. It is nil if tasks on this node can't have a network.
 	service  *allowlist.Service
 	hasRoots bool
 	works    atomic.Bool // works is true once a probe has shown that the kernel supports allowlists.
 }
 
-func newHostLists(cfg Config) *hostLists {
+func newAllowlists(cfg Config) *allowlists {
 	if !cfg.Egress {
-		return &hostLists{}
+		return &allowlists{}
 	}
 	guard := &egress.Guard{Policy: cfg.Reach}
 	roots := authority.LoadRoots(cfg.HostsCA)
-	return &hostLists{hasRoots: roots != nil, service: allowlist.NewService(allowlist.Config{Resolver: allowlist.NewResolver(cfg.HostsDNS),
-		Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
+	return &allowlists{hasRoots: roots != nil,
+		service: allowlist.NewService(allowlist.Config{Resolver: allowlist.NewResolver(cfg.HostsDNS),
+			Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
 // describe records in e whether this node can limit a task's network access to an allowlist of hosts. The answer
 // depends on e.GVisor, so the caller must set that field first.
-func (h *hostLists) describe(engine system.Info, e *runtime.Engine) {
+func (h *allowlists) describe(engine system.Info, e *runtime.Engine) {
 	var err error
 	switch {
 	case h.service == nil:

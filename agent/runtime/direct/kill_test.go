@@ -94,7 +94,7 @@ func stop(t *testing.T, pid int) {
 // An init that has received SIGSTOP does not respond, so the runtime has to kill the container without init's help.
 func TestKillDoesNotNeedInit(t *testing.T) {
 	t.Parallel()
-	signalsInit(t)
+	skipUnlessRoot(t)
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)
@@ -117,10 +117,10 @@ func TestKillDoesNotNeedInit(t *testing.T) {
 }
 
 // A container must end when its lease expires, even if its init process is suspended by SIGSTOP and can't end it. The
-// fence, a separate watchdog process, then kills the container from outside.
+// fence then kills the container from outside.
 func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	t.Parallel()
-	signalsInit(t)
+	skipUnlessRoot(t)
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)

@@ -14,47 +14,48 @@ import (
 	"ecs/internal/task"
 )
 
-// attachment is a snapshot of the machine's network settings. It is taken when the agent makes a reference container,
-// the Docker container whose configuration later containers copy. If the settings change, the agent makes a new
-// reference container. The zero value means that there is no network.
-type attachment struct {
-	network     string // network is the name of the engine's network, and also of its bridge.
+// networkSettings is a snapshot of the machine's network settings. The zero value means that there is no network.
+//
+// Containers copy their configuration from an idle Docker container, the reference container, which is created for one
+// snapshot. If the settings change, the agent creates a new reference container.
+type networkSettings struct {
+	name        string // name is the name of the engine's network, and also of its bridge.
 	nameServers string // nameServers lists the name servers as lines of resolv.conf.
 	resolver    string // resolver is the content of the machine's /etc/resolv.conf.
 }
 
-func attachmentOf(offer egress.Offer) attachment {
-	return attachment{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
+func networkSettingsOf(offer egress.Offer) networkSettings {
+	return networkSettings{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
-// obstacle returns the reason why the agent can't connect containers to this network without Docker, or "" if it can.
-// If there is an obstacle, Docker has to start the containers.
-func (a attachment) obstacle() string {
-	if a.network == "" {
+// whyUnsupported returns the reason why only Docker can connect containers to this network, and therefore has to start
+// them. It returns "" if the agent can connect them itself.
+func (n networkSettings) whyUnsupported() string {
+	if n.name == "" {
 		return ""
 	}
-	if a.nameServers == "" {
+	if n.nameServers == "" {
 		return "only the engine can resolve names as this machine does, which has a name server on a loopback address, none with an IPv4 address, " +
 			`or a systemd-resolved that uses DNS over TLS or chooses servers by domain; name other servers in "dns" of /etc/docker/daemon.json`
 	}
-	if err := egress.CheckSubnet(a.network); err != nil {
+	if err := egress.CheckSubnet(n.name); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// attachmentFor returns the network settings for a container of shape s. If the container needs a network,
-// attachmentFor first checks the network and its firewall rules. network is nil if this node offers no network to
-// tasks. An oci.Unsupported error means that the agent can't start the container itself, and must leave that to Docker.
-func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (attachment, error) {
+// networkSettingsFor returns the network settings for a container with the settings s. If the container needs a
+// network, the function first checks the network and its firewall rules. network is nil if this node offers no network
+// to tasks. An oci.Unsupported error means that the agent must leave the container's start to Docker.
+func networkSettingsFor(ctx context.Context, network *egress.Network, s task.Shape) (networkSettings, error) {
 	if s.Network != task.NetworkEgress {
-		return attachment{}, nil
+		return networkSettings{}, nil
 	}
 	if network == nil {
-		return attachment{}, oci.Unsupported("this node offers no network to tasks")
+		return networkSettings{}, oci.Unsupported("this node offers no network to tasks")
 	}
 	offer, err := network.Ensure(ctx)
-	return attachmentOf(offer), err
+	return networkSettingsOf(offer), err
 }
 
 // nameServerLines returns the lines of resolv.conf that make a container query the given servers directly. It returns
@@ -72,24 +73,27 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge opens the network bridge for the containers that will copy their configuration from t, a Docker container
-// that serves as their template. It also edits resolv.conf and the hosts file in t.Files, because those containers
-// can't use Docker's name server, and each gets its own IP address.
+// openBridge opens the network bridge for the containers that will copy their configuration from ref. It also edits
+// resolv.conf and the hosts file in ref.Files, because those containers can't use Docker's name server, and each gets
+// its own IP address.
 //
 // If the bridge is full, the error is egress.ErrFull. All other errors are permanent, and are returned as an
 // oci.Unsupported.
-func openBridge(t *oci.Reference, to attachment) (*egress.Bridge, error) {
-	bridge, err := egress.OpenBridge(to.network)
+func openBridge(ref *oci.Reference, network networkSettings) (*egress.Bridge, error) {
+	bridge, err := egress.OpenBridge(network.name)
 	if errors.Is(err, egress.ErrFull) {
 		return nil, err
 	}
 	if err != nil {
 		return nil, oci.Unsupported(err.Error())
 	}
-	t.Files[oci.ResolvConf] = to.nameServers + withoutLines(t.Files[oci.ResolvConf], func(words []string) bool {
-		return words[0] == "nameserver" || strings.HasPrefix(words[0], "#")
+	ref.Files[oci.ResolvConf] = network.nameServers +
+		withoutLines(ref.Files[oci.ResolvConf], func(words []string) bool {
+			return words[0] == "nameserver" || strings.HasPrefix(words[0], "#")
+		})
+	ref.Files[oci.Hosts] = withoutLines(ref.Files[oci.Hosts], func(words []string) bool {
+		return words[len(words)-1] == container.Hostname
 	})
-	t.Files[oci.Hosts] = withoutLines(t.Files[oci.Hosts], func(words []string) bool { return words[len(words)-1] == container.Hostname })
 	return bridge, nil
 }
 

@@ -111,16 +111,14 @@ func (s *saving) checkEndWhileFrozen(end func()) (exit runtime.Exit) {
 	return exit
 }
 
-// shortLease is how long a sandbox in these tests may run without a renewal of its lease. Real tasks always have longer
-// leases. The program actually gets less time than this, because the container's init process ends the program early,
-// by the margin task.FenceAhead.
+// shortLease is the lease of the sandboxes in these tests. Real tasks always have longer leases. Without a renewal,
+// ecs-init ends the program after shortLease - task.FenceAhead.
 const shortLease = 6 * time.Second
 
 // openWithLease replaces the sandbox with a new one that has a short lease, and renews the lease until stop is called.
 //
-// A frozen sandbox does not read the renewals, so they pile up in its socket. The test sends them very often, so that a
-// freeze of a few seconds piles up as many as a much longer freeze would. That is enough to fill a socket buffer of the
-// usual size.
+// A frozen sandbox does not read the renewals, so they pile up in its socket. The test renews very often to imitate a
+// much longer freeze: a few seconds of renewals fill a socket buffer of the usual size.
 func (s *saving) openWithLease() (stop func()) {
 	s.deadline = func() time.Duration { return fence.Boottime() + shortLease }
 	s.open(images.Tree, false)
@@ -154,8 +152,7 @@ func (s *saving) keepDownloading() (finish func()) {
 			defer file.Close()
 			for last := false; !last; {
 				last = ctx.Err() != nil
-				// Each read asks for more than all buffers can hold, so it succeeds only if the sandbox is still
-				// sending.
+				// Each read is larger than all buffers together, so it succeeds only if the sandbox is still sending.
 				if _, err := io.CopyN(io.Discard, file, 2<<20); err != nil {
 					s.t.Errorf("a download across the pause: %v", err)
 					return
@@ -206,10 +203,12 @@ func (s *saving) checkLease() {
 	}
 }
 
-// checkEarlierRelease checks that a sandbox that an earlier release of ECS has started is never frozen for longer than
-// its lease. After a thaw, the old ecs-init checks the lease before it reads the queued renewals, so it would end the
-// program. To imitate such a sandbox, the test removes the fields long_pauses and crc32c from the sandbox's JSON state
-// file. Finally it checks that Reap removes a frozen sandbox.
+// checkEarlierRelease checks that a freeze never outlasts the lease if an earlier release of ECS has started the
+// sandbox. After a thaw, the old ecs-init checks the lease before it reads the queued renewals, so it would end the
+// program. To imitate the earlier release, the test removes the fields long_pauses and crc32c from the sandbox's JSON
+// state file.
+//
+// Finally, the test checks that Reap removes a frozen sandbox.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()
 	records, err := filepath.Glob(filepath.Join(s.cfg.StateDir, string(s.request.AttemptID.Task)+"*.json"))

@@ -22,38 +22,36 @@ import (
 )
 
 const (
-	// referenceIdle is how long a reference container is kept after its last use as a template for other containers.
-	referenceIdle = 5 * time.Minute
+	// referenceIdleTimeout is how long an unused reference container is kept.
+	referenceIdleTimeout = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// referenceDoubted is the minimum age for replacing a reference container on suspicion. If a container fails to
-	// start, the reference container that was its template may be broken, and is replaced. But the task may be at fault
-	// instead. The minimum age keeps such a task from causing constant replacements.
-	referenceDoubted = 30 * time.Second
+	// minAgeToReplace is how old a reference container must be before it is replaced because a container copied from it
+	// has failed to start. The task may be at fault instead, and must not cause constant replacements.
+	minAgeToReplace = 30 * time.Second
 )
 
-// reference is a reference container: an idle container that Docker has started, and that serves as a template.
+// reference is a reference container: an idle Docker container whose configuration other containers copy.
 //
-// To start a container without Docker, the agent copies the configuration of a reference container and changes the
-// resource limits. The new container uses either the image layers of the reference container or layers that the agent
-// has unpacked itself (package unpackstore).
+// To start a container without Docker, the agent copies that configuration and changes the resource limits. The new
+// container uses either the image layers of the reference container or layers that the agent has unpacked itself
+// (package unpackstore).
 //
 // A reference container keeps running, because `docker system prune` removes stopped containers, and then their images
 // and networks.
 type reference struct {
 	// shape holds the reference container's settings, as docker.ReferenceShape returns them. shape.Image is empty if
-	// the containers that copy this template need no image layers from Docker. The reference container then runs
-	// docker.EmptyImage.
+	// the copies need no image layers from Docker. The reference container then runs docker.EmptyImage.
 	shape     task.Shape
-	attached  attachment
+	network   networkSettings
 	attemptID task.AttemptID
-	made      time.Time
+	createdAt time.Time
 	// ready is closed when the creation of the container has succeeded or failed. The next group of fields (Reference
 	// through err) may be read only after that.
 	ready chan struct{}
 
 	*oci.Reference
-	original   container.Backend // original controls this container through Docker. It is nil if creation failed.
+	inDocker   container.Backend // inDocker controls this container. It is nil if Docker has not created it.
 	dir        container.Dir
 	watch      *container.Lifetime // watch owns the goroutine that waits for the container to end.
 	stopSignal string              // stopSignal is the stop signal that the image names.
@@ -61,13 +59,13 @@ type reference struct {
 	err        error
 
 	// references.mu guards the fields below.
-	users int
-	used  time.Time
-	// retired is true if this reference container has failed or ended. It then no longer serves as a template for new
-	// containers, and another reference container is created for them.
+	users    int
+	lastUsed time.Time
+	// retired is true if this reference container has failed or ended. New containers then get a new reference
+	// container.
 	retired bool
-	// retryAt is set if it has turned out that only Docker can start containers with the settings in shape. After
-	// retryAt, the agent creates a new reference container as a template, and tries again to start them without Docker.
+	// retryAt is set if containers with these settings have turned out to need Docker. It is the time after which the
+	// agent tries again to start them without Docker, using a new reference container.
 	retryAt time.Time
 }
 
@@ -75,8 +73,8 @@ func (ref *reference) usable() bool {
 	return !ref.retired && (ref.retryAt.IsZero() || time.Now().Before(ref.retryAt))
 }
 
-// references manages the reference containers, which are idle Docker containers that serve as templates for the tasks'
-// containers. It makes them on demand, counts the containers that use each one, and removes them again.
+// references manages the reference containers, the idle Docker containers whose configuration is copied for tasks. It
+// creates them on demand, counts the containers that use each one, and removes them again.
 type references struct {
 	engine  *docker.Engine
 	driver  *docker.Driver
@@ -90,21 +88,20 @@ type references struct {
 	log     *slog.Logger
 
 	mu     sync.Mutex
-	all    []*reference          // all lists the reference (template) containers of this process.
-	usedBy map[string]*reference // usedBy maps a container's id to the reference container that is its template.
+	all    []*reference          // all lists the reference containers of this process.
+	usedBy map[string]*reference // usedBy maps a container's id to the reference container that it copies.
 }
 
-// The use method returns the reference container that is the template for the settings s. It records that the container
-// with the given id uses that template.
+// findOrAdd returns the reference container for the given settings, and counts the container with the given id as one
+// of its users.
 //
-// If no reference container matches, it adds an entry to rs.all and sets isNew. The caller must then call begin, which
-// creates the reference container. Until that work ends, ref.users is one higher, which protects the entry from
-// removal.
-func (rs *references) use(s task.Shape, to attachment, id string) (ref *reference, isNew bool) {
+// If none matches, findOrAdd adds an entry to rs.all and sets isNew. The caller must then call createInBackground. The
+// creation counts as one more user until it ends, which protects the new entry from removal.
+func (rs *references) findOrAdd(s task.Shape, network networkSettings, id string) (ref *reference, isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	i := slices.IndexFunc(rs.all, func(other *reference) bool {
-		return other.shape == s && other.attached == to && other.usable()
+		return other.shape == s && other.network == network && other.usable()
 	})
 	if i >= 0 {
 		ref = rs.all[i]
@@ -112,8 +109,8 @@ func (rs *references) use(s task.Shape, to attachment, id string) (ref *referenc
 		isNew = true
 		ref = &reference{
 			shape:     s,
-			attached:  to,
-			made:      time.Now(),
+			network:   network,
+			createdAt: time.Now(),
 			attemptID: docker.NewReferenceID(),
 			ready:     make(chan struct{}),
 			users:     1,
@@ -126,15 +123,14 @@ func (rs *references) use(s task.Shape, to attachment, id string) (ref *referenc
 	return ref, isNew
 }
 
-// release records that the container with the given id no longer needs its template, the reference container. It is
-// idempotent.
+// release stops counting the container with the given id as a user of its reference container. It is idempotent.
 func (rs *references) release(id string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if ref := rs.usedBy[id]; ref != nil {
 		delete(rs.usedBy, id)
 		ref.users--
-		ref.used = time.Now()
+		ref.lastUsed = time.Now()
 	}
 }
 
@@ -147,7 +143,7 @@ func (rs *references) retire(ref *reference) {
 // outdated reports whether ref is no longer used for new containers, because ref has failed or ended, or because the
 // machine's network settings have changed.
 func (rs *references) outdated(ref *reference) bool {
-	if ref.bridge != nil && ref.attached != attachmentOf(rs.network.LastOffer()) {
+	if ref.bridge != nil && ref.network != networkSettingsOf(rs.network.LastOffer()) {
 		return true
 	}
 	rs.mu.Lock()
@@ -155,30 +151,32 @@ func (rs *references) outdated(ref *reference) bool {
 	return ref.retired
 }
 
-// has reports whether this process has a reference container with the given id. Reference containers are templates and
-// run no task, but they are identified by generated attempt IDs (see docker.NewReferenceID).
+// has reports whether this process has a reference container with the given id. Reference containers run no task, but
+// each has a made-up attempt ID (see docker.NewReferenceID).
 func (rs *references) has(id task.AttemptID) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return slices.ContainsFunc(rs.all, func(ref *reference) bool { return ref.attemptID == id })
 }
 
-// takeUnused removes the reference (template) containers that are no longer needed from rs.all, and returns them.
+// takeUnused deletes entries from rs.all and returns them. It takes a reference container that has no users if any of
+// these conditions holds:
 //
-// A reference container always stays while another container uses it. An unused one is removed if it is no longer
-// usable, has been idle for referenceIdle, or is not among the maxIdleReferences most recently used. The parameter
-// "also" is an optional function that selects further unused ones for removal.
-func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference) {
+//   - It is no longer usable.
+//   - It has been unused for referenceIdleTimeout.
+//   - maxIdleReferences unused ones with a more recent last use are being kept.
+//   - The optional function evict returns true for it.
+func (rs *references) takeUnused(evict func(*reference) bool) (taken []*reference) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	slices.SortFunc(rs.all, func(a, b *reference) int { return b.used.Compare(a.used) })
+	slices.SortFunc(rs.all, func(a, b *reference) int { return b.lastUsed.Compare(a.lastUsed) })
 	idle := 0
 	rs.all = slices.DeleteFunc(rs.all, func(ref *reference) bool {
 		if ref.users > 0 {
 			return false
 		}
-		worthKeeping := ref.usable() && idle < maxIdleReferences && time.Since(ref.used) < referenceIdle
-		if worthKeeping && (also == nil || !also(ref)) {
+		worthKeeping := ref.usable() && idle < maxIdleReferences && time.Since(ref.lastUsed) < referenceIdleTimeout
+		if worthKeeping && (evict == nil || !evict(ref)) {
 			idle++
 			return false
 		}
@@ -188,17 +186,17 @@ func (rs *references) takeUnused(also func(*reference) bool) (taken []*reference
 	return taken
 }
 
-// acquire returns the reference container that is the template for containers with the settings s, and makes it if
-// necessary. id names the container that will use the template. Unless acquire returns an error, release must be called
-// with the same id later.
+// acquire returns the reference container whose configuration a new container can copy, and creates it if necessary. s
+// and id are the new container's settings and id. Unless acquire returns an error, release must be called with the same
+// id later.
 func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*reference, error) {
-	to, err := attachmentFor(ctx, rs.network, s)
+	network, err := networkSettingsFor(ctx, rs.network, s)
 	if err != nil {
 		return nil, err
 	}
-	ref, isNew := rs.use(docker.ReferenceShape(s), to, id)
+	ref, isNew := rs.findOrAdd(docker.ReferenceShape(s), network, id)
 	if isNew {
-		rs.begin(ref)
+		rs.createInBackground(ref)
 	}
 	select {
 	case <-ref.ready:
@@ -213,11 +211,11 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 	return ref, nil
 }
 
-// expect prepares for a later container with the settings s. That container will need a template with the same
-// settings, called a reference container. If there is none, expect starts creating one in the background. The result is
-// false if it is already known that only Docker can start containers with these settings.
-func (rs *references) expect(s task.Shape) bool {
-	var to attachment
+// prepare starts creating the reference container for the settings s in the background, unless it exists. A later
+// container can then copy its configuration without delay. prepare returns false if containers with these settings are
+// already known to need Docker.
+func (rs *references) prepare(s task.Shape) bool {
+	var network networkSettings
 	if s.Network == task.NetworkEgress {
 		if rs.network == nil {
 			return false
@@ -225,44 +223,43 @@ func (rs *references) expect(s task.Shape) bool {
 		if rs.network.LastOffer().Name == "" {
 			return true
 		}
-		to = attachmentOf(rs.network.LastOffer())
+		network = networkSettingsOf(rs.network.LastOffer())
 	}
 	id := rand.Text()
-	ref, isNew := rs.use(docker.ReferenceShape(s), to, id)
+	ref, isNew := rs.findOrAdd(docker.ReferenceShape(s), network, id)
 	defer rs.release(id)
 	if isNew {
-		rs.begin(ref)
+		rs.createInBackground(ref)
 	}
 	if !wait.IsClosed(ref.ready) {
-		return to.obstacle() == ""
+		return network.whyUnsupported() == ""
 	}
 	return !errors.As(ref.err, new(oci.Unsupported))
 }
 
-// begin creates the reference container ref, a template for other containers. Several of them may be waiting for ref,
-// so the work runs in the background, where cancelling one of them does not stop it.
-func (rs *references) begin(ref *reference) {
+// createInBackground creates the reference container ref, and then closes ref.ready. Several container starts may be
+// waiting for ref, so cancelling one of them must not stop the creation.
+func (rs *references) createInBackground(ref *reference) {
 	rs.life.Go(func() {
-		ref.err = rs.make(rs.life, ref)
+		ref.err = rs.create(rs.life, ref)
 		if errors.As(ref.err, new(oci.Unsupported)) {
 			rs.log.Info("containers of this kind can't be started directly, so the engine starts them",
 				"image", ref.shape.Image, "network", ref.shape.Network, "why", ref.err)
 			rs.mu.Lock()
-			ref.retryAt = time.Now().Add(referenceIdle)
+			ref.retryAt = time.Now().Add(referenceIdleTimeout)
 			rs.mu.Unlock()
 		} else if ref.err != nil {
 			rs.retire(ref)
 		}
 		rs.release(string(ref.attemptID.Task))
 		close(ref.ready)
-		rs.drop(rs.life, nil)
+		rs.removeUnused(rs.life, nil)
 	})
 }
 
-// The make method has Docker start a reference container. It then reads the container's configuration, which serves as
-// a template for other containers.
-func (rs *references) make(ctx context.Context, ref *reference) error {
-	if why := ref.attached.obstacle(); why != "" {
+// create has Docker start the reference container ref, and reads its configuration for other containers to copy.
+func (rs *references) create(ctx context.Context, ref *reference) error {
+	if why := ref.network.whyUnsupported(); why != "" {
 		return oci.Unsupported(why)
 	}
 	engine, err := rs.engine.Facts(ctx)
@@ -281,19 +278,19 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	if err != nil {
 		return fmt.Errorf("create a reference container: %w", err)
 	}
-	ref.original, err = rs.driver.Build(ctx, plan)
+	ref.inDocker, err = rs.driver.Build(ctx, plan)
 	if err != nil {
 		return errors.Join(fmt.Errorf("create a reference container: %w", err), plan.Dir.Remove())
 	}
 	ref.dir = plan.Dir
 	ref.watch = container.NewLifetime(rs.life)
-	if _, err := rs.starts.Launch(ctx, ref.original); err != nil {
+	if _, err := rs.starts.Launch(ctx, ref.inDocker); err != nil {
 		return fmt.Errorf("start a reference container: %w", err)
 	}
-	// When the reference container ends, it stops being a template for new containers. It may have ended because Docker
-	// restarted with different settings, which would make its configuration outdated.
+	// Stop copying the reference container's configuration once the container ends. It may have ended because Docker
+	// restarted with different settings, which would make the configuration outdated.
 	ref.watch.Go(func() {
-		_, _ = ref.original.Wait(ref.watch)
+		_, _ = ref.inDocker.Wait(ref.watch)
 		rs.retire(ref)
 	})
 
@@ -301,7 +298,7 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	if err != nil {
 		return err
 	}
-	state, err := ref.original.State(ctx)
+	state, err := ref.inDocker.State(ctx)
 	if err != nil {
 		return err
 	}
@@ -315,8 +312,8 @@ func (rs *references) make(ctx context.Context, ref *reference) error {
 	if !ref.Fits(typicalDir) {
 		return oci.Unsupported("the image has too many layers")
 	}
-	if ref.attached.network != "" {
-		ref.bridge, err = openBridge(ref.Reference, ref.attached)
+	if ref.network.name != "" {
+		ref.bridge, err = openBridge(ref.Reference, ref.network)
 	}
 	return err
 }
@@ -334,45 +331,44 @@ func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	}
 }
 
-// drop removes the reference (template) containers that are no longer needed. takeUnused selects them, and explains the
-// parameter "also". If a removal fails, the method reap retries it later.
-func (rs *references) drop(ctx context.Context, also func(*reference) bool) {
-	for _, ref := range rs.takeUnused(also) {
-		if ref.original == nil {
+// removeUnused removes unused reference containers from Docker, except for the recently used ones that takeUnused
+// keeps. The optional function evict selects unused ones to remove even if they were used recently. If a removal fails,
+// the method reap retries it later.
+func (rs *references) removeUnused(ctx context.Context, evict func(*reference) bool) {
+	for _, ref := range rs.takeUnused(evict) {
+		if ref.inDocker == nil {
 			continue
 		}
-		err := ref.original.Remove(ctx)
+		err := ref.inDocker.Remove(ctx)
 		ref.watch.End(nil)
 		if err == nil {
 			err = ref.dir.Remove()
 		}
 		if err != nil && ctx.Err() == nil {
-			id := container.ShortID(ref.original.Record().Container)
+			id := container.ShortID(ref.inDocker.Record().Container)
 			rs.log.Warn("could not remove a reference container", "container", id, "err", err)
 		}
 	}
 }
 
-// dropImage removes the unused reference (template) containers that run an image, so that the image can be removed.
-func (rs *references) dropImage(ctx context.Context, image string) {
-	rs.drop(ctx, func(ref *reference) bool { return ref.shape.Image == image })
+// removeUnusedOfImage removes the unused reference containers that run an image, so that the image can be removed.
+func (rs *references) removeUnusedOfImage(ctx context.Context, image string) {
+	rs.removeUnused(ctx, func(ref *reference) bool { return ref.shape.Image == image })
 }
 
-// needed returns a function that reports whether a reference (template) container must be kept. That is the case if
-// this process has created it, or if an attempt's container may still use it. Only the attempts for which keep returns
-// true count.
+// needed returns a function that reports whether a reference container must be kept. It must be kept if this process
+// has created it, or if an attempt for which keep returns true may use it.
 func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
-	// An attempt's record file names the reference container that is its template, if any. recorded returns those names
-	// for the attempts that keep selects. It returns nil if some record files can't be read. All reference containers
-	// are then kept, because any of them may be in use.
-	recorded := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
+	// usedByAttempts returns the ids of the reference containers that the attempts' state files name. It returns nil if
+	// a file can't be read. All reference containers are then kept, because any of them may be in use.
+	usedByAttempts := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
 	return func(id task.AttemptID) bool {
-		return rs.has(id) || recorded() == nil || recorded()[string(id.Task)]
+		return rs.has(id) || usedByAttempts() == nil || usedByAttempts()[string(id.Task)]
 	}
 }
 
-// reap goes through the reference (template) containers in found, and removes those that are not needed. It restarts a
-// needed container that has exited, which happens when the engine stops.
+// reap removes the reference containers in found that are not needed. It restarts a needed one that has exited, which
+// happens when Docker stops.
 func (rs *references) reap(
 	ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool,
 ) (err error) {

@@ -1,7 +1,7 @@
 // Package direct is the container runtime that the agent uses. Depending on its Mode, it can start a task's container
 // "directly", which means with crun or runc instead of Docker Engine. A directly started container copies its
-// configuration from an idle Docker container, called a reference container. Docker (package docker) is still used to
-// run the reference containers, to hold local images, and to run containers that can't be started directly.
+// configuration from an idle Docker container, called a reference container. Docker (package docker) runs the reference
+// containers, holds local images, and runs the containers that can't be started directly.
 //
 // An earlier agent process may have run in another mode. So in every mode, the package can take over and remove both
 // kinds of containers.
@@ -71,8 +71,7 @@ type Config struct {
 	// Starts is how many containers may be starting at the same time. The default is DefaultStarts. If several agents
 	// share an engine, each should be given only a part of that number.
 	Starts int
-	// Fence is the client for ecs-fence, a watchdog process that kills containers whose lease has ended. It is nil if
-	// the node does not run that process.
+	// Fence is the client for ecs-fence. It is nil if the node does not run that service.
 	Fence   container.Fence
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
@@ -91,7 +90,7 @@ type Runtime struct {
 	references *references
 	choice     *choice
 	prober     *docker.Prober
-	hosts      *hostLists
+	hosts      *allowlists
 
 	// probed and reaped record whether Probe and Reap have run at least once.
 	probed, reaped atomic.Bool
@@ -99,7 +98,8 @@ type Runtime struct {
 
 // New makes a Runtime without any I/O. If cfg.Host is invalid, every method of the Runtime returns an error.
 func New(cfg Config) *Runtime {
-	r := &Runtime{life: container.NewLifetime(nil), dirs: container.NewDirs(cfg.StateDir, cfg.InitBinary), hosts: newHostLists(cfg)}
+	r := &Runtime{life: container.NewLifetime(nil), dirs: container.NewDirs(cfg.StateDir, cfg.InitBinary),
+		hosts: newAllowlists(cfg)}
 	if cfg.Starts <= 0 {
 		cfg.Starts = DefaultStarts
 	}
@@ -118,7 +118,7 @@ func New(cfg Config) *Runtime {
 	r.references = &references{engine: engine, driver: r.viaEngine, images: r.Images,
 		empty: docker.NewEmptyImage(r.Images), dirs: r.dirs, starts: starts,
 		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*reference{}}
-	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.references.dropImage)
+	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.references.removeUnusedOfImage)
 	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, references: r.references, life: r.life, log: cfg.Log}
 	r.driver = &driver{engine: engine, fallback: r.viaEngine, references: r.references, choice: r.choice, dirName: name,
 		unpacked: &unpackedImages{store: unpackstore.New(cfg.Log), dirName: layersName(cfg.Cluster, cfg.Node), engine: r.Images},
@@ -133,7 +133,7 @@ func New(cfg Config) *Runtime {
 // network stays too, because other agents may use it. To remove the network, call the function Cleanup.
 func (r *Runtime) Close(ctx context.Context) error {
 	r.life.End(errors.New("the agent is shutting down"))
-	r.references.drop(ctx, func(*reference) bool { return true })
+	r.references.removeUnused(ctx, func(*reference) bool { return true })
 	r.references.empty.Remove(ctx)
 	r.driver.removeEmptyDir(ctx)
 	if network := r.references.network; network != nil {
@@ -161,7 +161,7 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	// earlier agent process has unpacked would never be removed.
 	_ = r.openLayers(facts.Info)
 	if e.Direct != "" && e.Egress {
-		e.DirectEgressWhy = attachmentOf(r.references.network.LastOffer()).obstacle()
+		e.DirectEgressWhy = networkSettingsOf(r.references.network.LastOffer()).whyUnsupported()
 	}
 	network := ""
 	if e.Egress {
@@ -180,16 +180,16 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 // so by starting test containers, and records the results in e. It uses at most a quarter of the time that ctx has
 // left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// After a restart, the agent waits for the first Probe before it connects to the leader and renews its leases.
-	// Starting test containers may take seconds on a busy machine, and the leases could expire meanwhile. So if
-	// attempts are running, the first call starts no test containers.
-	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
+	// If attempts are running, the first call starts no test containers. After a restart, the agent waits for the first
+	// Probe before it connects to the leader and renews its leases. Starting test containers may take seconds on a busy
+	// machine, and the leases could expire meanwhile.
+	mayStartTests := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
 		defer cancel()
 	}
-	if mayTry && r.choice.wanted() {
+	if mayStartTests && r.choice.wanted() {
 		if err := r.choice.describe(ctx, engine, e); err != nil {
 			return err
 		}
@@ -197,7 +197,7 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 	if err := r.prober.Verdict(); err != nil {
 		return err
 	}
-	return r.prober.ProbeGVisor(ctx, engine, mayTry, e)
+	return r.prober.ProbeGVisor(ctx, engine, mayStartTests, e)
 }
 
 // Layers returns the store of the images that the agent unpacks itself. A container can use such an image if
@@ -214,9 +214,9 @@ func (r *Runtime) openLayers(engine system.Info) error {
 // RunsUnpacked reports whether a container with the settings s can run from an image that the agent unpacks itself (see
 // Layers). That requires starting the container without Docker. s.Image is ignored.
 //
-// Such a container copies its configuration from an idle Docker container, called a reference container. RunsUnpacked
-// begins to create one in the background, and returns true without waiting. Docker's configuration may turn out to be
-// unusable without Docker. Create then returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
+// A result of true can be provisional. The container copies its configuration from an idle Docker container, which
+// RunsUnpacked creates in the background without waiting. If that configuration turns out to be unusable without
+// Docker, Create returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil
@@ -229,7 +229,7 @@ func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) 
 	if directly, err := r.choice.startsDirectly(ctx, s, engine); !directly {
 		return false, err
 	}
-	return r.references.expect(s), r.openLayers(engine.Info)
+	return r.references.prepare(s), r.openLayers(engine.Info)
 }
 
 // Create implements runtime.Runtime.
@@ -249,13 +249,13 @@ func (r *Runtime) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 
 // Reap implements runtime.Runtime.
 func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
-	r.references.drop(ctx, nil)
+	r.references.removeUnused(ctx, nil)
 	containers, references, err := r.driver.List(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// After a restart, the agent may have to wait for the first Reap before it connects to the leader and renews its
-	// leases. So if attempts are running, the first call must be quick. It leaves slow removals to the next call.
+	// If attempts are running, the first call leaves slow removals to the next call. After a restart, the agent may
+	// have to wait for the first Reap before it connects to the leader and renews its leases.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.references.needed(keep)
 	if quickly {
@@ -274,16 +274,16 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	return gone, err
 }
 
-// Remove removes an image, and implements runtime.ImageStore. Docker keeps an image as long as a container uses it. So
-// Remove first removes the image's unused reference containers (idle containers that serve as templates).
+// Remove removes an image, and implements runtime.ImageStore. It first removes the unused reference containers that run
+// the image, because Docker keeps an image as long as any container uses it.
 func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if r.choice.wanted() {
 		if found, err := r.LookUp(ctx, ref); err == nil {
-			r.references.dropImage(ctx, found.ID)
+			r.references.removeUnusedOfImage(ctx, found.ID)
 		} else if !errors.Is(err, runtime.ErrNoImage) {
 			// The lookup fails if the image is damaged. Without the image's id, there is no way to tell which reference
-			// containers (idle templates for new containers) use the image. So all unused ones are removed.
-			r.references.drop(ctx, func(*reference) bool { return true })
+			// containers run the image. So all unused ones are removed.
+			r.references.removeUnused(ctx, func(*reference) bool { return true })
 		}
 	}
 	return r.Images.Remove(ctx, ref)

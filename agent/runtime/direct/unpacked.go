@@ -21,8 +21,8 @@ import (
 	"ecs/internal/task"
 )
 
-// pinFile is the name of a hard link in a container's directory. While the link exists, the container's unpacked image
-// is not removed. unpackstore.Store.Pin creates the link.
+// pinFile is a file in a container's directory that protects the container's unpacked image from removal. It is a hard
+// link to the image's JSON description, and unpackstore.Store.Pin creates it.
 const pinFile = "image.json"
 
 // layersName returns the name of the directory in which an agent keeps the image layers that it has unpacked itself.
@@ -78,13 +78,12 @@ func imageGone(err error) error {
 	return err
 }
 
-// withoutBase handles the loss of i.Base, the Docker image whose layers this image reuses. err is the error with which
-// preparing a container has failed. The receiver may be nil.
+// handleLostBase handles the loss of i.Base, the Docker image whose layers the image i reuses. err is the error from a
+// container's setup, and i may be nil.
 //
-// If err shows that the reused layers are gone or unusable, withoutBase returns an error that reports this image as
-// missing. It also marks all images that reuse those layers as unusable, so that they are downloaded again. In all
-// other cases it returns err.
-func (i *unpackedImage) withoutBase(err error) error {
+// If err shows that i.Base is gone or unusable, handleLostBase returns an error that reports i as missing. It also
+// marks all images with this base as unusable, so that they are downloaded again. Any other err is returned unchanged.
+func (i *unpackedImage) handleLostBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
 	}
@@ -95,20 +94,21 @@ func (i *unpackedImage) withoutBase(err error) error {
 // pin protects the image from removal for as long as a container exists. dir is that container's directory. pin returns
 // the layers and volumes that the container has to mount.
 //
-// The image i may reuse layers that Docker has unpacked. The last parameter describes the Docker image that should have
-// those layers. pin fails if one of them is missing there.
-func (i *unpackedImage) pin(dir string, reference oci.Image) (oci.Image, error) {
-	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: reference.Layers.Options},
+// The image i may reuse layers of the Docker image base. pin fails if base lacks one of those layers.
+func (i *unpackedImage) pin(dir string, base oci.Image) (oci.Image, error) {
+	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: base.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}
-	kept := reference.Layers.ImageDirs()
-	if slices.ContainsFunc(image.Layers.Lower, func(dir string) bool { return filepath.IsAbs(dir) && !slices.Contains(kept, dir) }) {
-		return image, i.withoutBase(runtime.ErrNoImage)
+	baseDirs := base.Layers.ImageDirs()
+	if slices.ContainsFunc(image.Layers.Lower, func(dir string) bool {
+		return filepath.IsAbs(dir) && !slices.Contains(baseDirs, dir)
+	}) {
+		return image, i.handleLostBase(runtime.ErrNoImage)
 	}
 	return image, cmp.Or(os.MkdirAll(dir, 0o700), imageGone(i.store.Pin(i.ID, filepath.Join(dir, pinFile))))
 }
 
-// pinnedOrigin describes the image of the container c. It works only for an image that the agent has unpacked itself,
-// because it reads the image's record from the file named pinFile in the container's directory.
+// pinnedOrigin describes the image of the container c, by reading pinFile in the container's directory. That file
+// exists only if the agent has unpacked the image itself.
 func pinnedOrigin(c *oci.Container) (runtime.Origin, error) {
 	r, err := unpackstore.ReadRecord(filepath.Join(c.Dir(), pinFile))
 	mounted, unknown := c.Layers()

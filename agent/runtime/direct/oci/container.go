@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// plainParent is the default parent of a container's cgroup. If a container has another parent, the file parentFile
-	// in the container's directory names it.
-	plainParent = "/ecs"
-	parentFile  = "cgroup-parent"
-	pidFile     = "pid"
+	// defaultParent is the default parent of a container's cgroup.
+	defaultParent = "/ecs"
+	// parentFile is a file in the container's directory that names the parent cgroup, unless that is defaultParent.
+	parentFile = "cgroup-parent"
+	pidFile    = "pid"
 )
 
 // Container is a container that the agent starts itself with an OCI runtime, without Docker Engine. Its methods are
 // safe for concurrent use, but Remove must not be called during Start.
 type Container struct {
 	dir    string
-	parent string // parent is the parent of the container's cgroup. If it is empty, plainParent applies.
+	parent string // parent is the parent of the container's cgroup. If it is empty, defaultParent applies.
 	// The next four fields are set only if this process has created the container.
 	reference *Reference
 	image     Image
@@ -72,7 +72,7 @@ func (t *Reference) Create(dir string, image Image, in Init, limits Limits) (*Co
 	for name, text := range t.Files {
 		err = errors.Join(err, c.AppendTo(name, text))
 	}
-	if err == nil && c.parent != plainParent {
+	if err == nil && c.parent != defaultParent {
 		err = os.WriteFile(c.path(parentFile), []byte(c.parent), 0o600)
 	}
 	if err != nil {
@@ -121,15 +121,17 @@ func (c *Container) AppendTo(name, text string) error {
 	return errors.Join(err, f.Chmod(0o644), f.Close())
 }
 
-// Exists reports whether the container still exists, which it does until its directory is removed.
+// Exists reports whether the container exists. A container exists until its directory is removed.
 func (c *Container) Exists() bool {
 	_, err := os.Stat(c.dir)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
 func (c *Container) path(name string) string { return filepath.Join(c.dir, name) }
-func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, plainParent), c.ID()) }
-func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
+func (c *Container) cgroupPath() string {
+	return filepath.Join(cmp.Or(c.parent, defaultParent), c.ID())
+}
+func (c *Container) state() string { return filepath.Join(filepath.Dir(c.dir), stateDir) }
 
 // Wait waits until the container's first process has ended, and returns its exit code. If a signal killed the process,
 // the code is 128 plus the signal's number. If an earlier agent process started the container, the exit code is not

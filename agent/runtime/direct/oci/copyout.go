@@ -42,9 +42,9 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer close(s.done)
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
-		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}, namesLeft: maxNames}
-		// The prefix "./" is needed if name is "/", so that a.add receives "." instead. Given an absolute path, the
-		// kernel would ignore the directory's file descriptor (parent) and use the root of the machine.
+		a := archive{out: tar.NewWriter(to), firstNames: map[[2]uint64]string{}, namesLeft: maxNames}
+		// If name is "/", the prefix "./" turns it into ".". Given an absolute path, the kernel would ignore the file
+		// descriptor parent and use the root of the machine.
 		err := a.add(parent, path.Clean("./"+path.Base(name)))
 		if err == nil {
 			err = a.out.Close()
@@ -91,7 +91,7 @@ func (c *Container) openDir(name string) (int, error) {
 		}
 	}
 	// SecureJoin resolves the symbolic links, because openat2 with RESOLVE_IN_ROOT does not work here. The container's
-	// root is a detached mount, which belongs to no mount namespace. In such a mount, openat2 fails with EAGAIN
+	// root is a detached mount, which belongs to no mount namespace. In a detached mount, openat2 fails with EAGAIN
 	// whenever it has to stop a ".." from leaving the root.
 	root := fmt.Sprintf("/proc/self/fd/%d", c.root.Fd())
 	resolved, err := securejoin.SecureJoin(root, name)
@@ -112,8 +112,9 @@ func pathError(name string, err error) error {
 // archive writes files to a tar archive. It follows no symbolic links, and opens only directories and regular files.
 type archive struct {
 	out *tar.Writer
-	// linked maps the device and inode of a file with several hard links to the first name under which it was written.
-	linked map[[2]uint64]string
+	// firstNames maps a file's device and inode to its first name in the archive. It holds only files that have several
+	// hard links.
+	firstNames map[[2]uint64]string
 	// namesLeft is how many more file names may be read from directories and held in memory.
 	namesLeft int
 }
@@ -122,8 +123,8 @@ type archive struct {
 // directory is read in several parts, and its files are sorted only within each part.
 const maxNames = 4 * task.MaxOutputsEntries
 
-// add writes a file, or a directory with all its contents, to the archive under the given name. It finds the file in
-// the open directory dir, by the last element of name.
+// add writes a file, or a directory with all its contents, to the archive. name is the file's path in the archive, and
+// dir is the file descriptor of its parent directory.
 func (a *archive) add(dir int, name string) error {
 	var st unix.Stat_t
 	if err := unix.Fstatat(dir, path.Base(name), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -141,9 +142,9 @@ func (a *archive) add(dir int, name string) error {
 		}
 		h.Typeflag, h.Linkname = tar.TypeSymlink, string(target[:n])
 	case unix.S_IFREG:
-		if h.Typeflag, h.Linkname = tar.TypeLink, a.linked[file]; h.Linkname == "" {
+		if h.Typeflag, h.Linkname = tar.TypeLink, a.firstNames[file]; h.Linkname == "" {
 			if h.Typeflag, h.Size = tar.TypeReg, st.Size; st.Nlink > 1 {
-				a.linked[file] = name
+				a.firstNames[file] = name
 			}
 		}
 	default:

@@ -22,18 +22,19 @@ import (
 
 const (
 	logFile = "log"
-	// kernelSlack is the kernel's default timer slack (how late a timer may fire), in nanoseconds. Containers must not
-	// inherit the agent's timer slack, which is much larger.
-	kernelSlack = 50_000
-	// finishWithin is how long the OCI runtime may keep running after the start of a container was cancelled.
-	finishWithin = 3 * time.Second
+	// defaultTimerSlack is the kernel's default timer slack (how late a timer may fire), in nanoseconds. Containers
+	// must not inherit the agent's timer slack, which is much larger.
+	defaultTimerSlack = 50_000
+	// cancelGrace is how long the OCI runtime may keep running after the start of a container was cancelled.
+	cancelGrace = 3 * time.Second
 )
 
 // starting counts the calls of Start that are under way.
 var starting atomic.Int32
 
 // Start starts the container's first process by executing the OCI runtime once. After an error, processes may remain
-// until Remove is called. The error is a container.Refused unless ctx has ended.
+// until Remove is called. If the setup or the OCI runtime fails, the error is a container.Refused, unless ctx has
+// ended.
 func (c *Container) Start(ctx context.Context, program string) error {
 	alone := starting.Add(1) == 1
 	defer starting.Add(-1)
@@ -41,9 +42,10 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	var launching sync.WaitGroup
 	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
 	// With cgroup v1, moving a process into a cgroup blocks for 10 to 20 ms, unless another move has just happened.
-	// ExpectMove makes a dummy move now, so that the delay passes while the container is being prepared. ExpectMove
-	// does not get its own goroutine, because that goroutine might not run until the OCI runtime has made the real
-	// move. If another Start is in progress, the dummy move is not needed, because that Start makes a move too.
+	// ExpectMove makes a dummy move now, so that the delay passes while the container is being prepared. If another
+	// Start is in progress, its move has the same effect.
+	//
+	// ExpectMove runs in this goroutine, because a new goroutine might not run until after the OCI runtime's real move.
 	if alone {
 		cgroup.ExpectMove()
 	}
@@ -73,12 +75,12 @@ func (c *Container) launch(ctx context.Context, program string) error {
 	}
 	if isCrun {
 		prepareForCrun()
-		protect(program)
+		makeReadOnly(program)
 	}
 	if err := c.run(ctx, program); err != nil {
 		return err
 	}
-	c.reference.keepFilter(c)
+	c.reference.cacheFilter(c)
 	return nil
 }
 
@@ -112,18 +114,19 @@ func (c *Container) prepare(forCrun bool) error {
 		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
 	}
 	if c.image.Resumed {
-		// The saved files include the volumes' directories, unless the sandbox has deleted or replaced them.
-		return setAside(c.path(rootDir))
+		// A resumed sandbox skips makeVolumes. Its saved files already include the volumes' directories, unless the
+		// sandbox has deleted or replaced them.
+		return moveAccountFilesAside(c.path(rootDir))
 	}
 	return c.image.makeVolumes(c.path(rootDir))
 }
 
-// protect makes crun's executable read-only in the thread's mount namespace.
+// makeReadOnly makes crun's executable read-only in the thread's mount namespace, which makes crun faster.
 //
 // crun must not run from a file that a container could overwrite (CVE-2019-5736). If its file is writable, crun makes a
-// read-only mount or a copy, and executes itself again (src/libcrun/cloned_binary.c). That takes a sixth of crun's run
-// time, and crun skips it if the file is already read-only. Errors are ignored, because crun then protects itself.
-func protect(program string) {
+// read-only mount or a copy, and executes itself again (src/libcrun/cloned_binary.c). That step takes a sixth of crun's
+// run time. Errors are ignored, because crun then protects itself.
+func makeReadOnly(program string) {
 	if unix.Mount(program, program, "", unix.MS_BIND, "") == nil {
 		_ = unix.Mount("", program, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
 	}
@@ -132,17 +135,17 @@ func protect(program string) {
 // run executes the OCI runtime. It first resets the timer slack and the scheduling policy of the calling thread,
 // because the container inherits them.
 func (c *Container) run(ctx context.Context, program string) error {
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, defaultTimerSlack, 0, 0, 0)
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
-	// Killing the OCI runtime would leave child processes that nobody knows about or waits for. So when ctx ends, the
-	// runtime is killed only after the delay finishWithin, which gives it time to exit by itself.
-	late, kill := context.WithCancel(context.WithoutCancel(ctx))
+	// When ctx ends, wait for cancelGrace before killing the OCI runtime, so that it can exit by itself. A killed
+	// runtime leaves child processes that nobody knows about or waits for.
+	runCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(cancelGrace, kill) })()
 	log := filepath.Join(c.state(), logFile)
 	// The OCI runtime's output goes to /dev/null, and its errors go to a log file. A pipe would not work: the
 	// container's first process would inherit it and keep it open, so cmd.Run would not return.
-	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", log, "--log-format", "json",
+	cmd := exec.CommandContext(runCtx, program, "--root", c.state(), "--log", log, "--log-format", "json",
 		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
 	// Pdeathsig kills the OCI runtime if the agent dies. Otherwise the runtime could still create a container after the

@@ -10,8 +10,8 @@ import (
 
 const shmDir = "/dev/shm"
 
-// Limits holds the resource limits of a container, in the units of Docker's API. All values must be positive. A
-// container's configuration is copied from a template (see Reference), but each copy can have its own limits.
+// Limits holds the resource limits of a container, in the units of Docker's API. All values must be positive.
+// Containers that copy their configuration from the same Reference can have different limits.
 type Limits struct {
 	Memory, MemorySwap  int64 // Both are in bytes. MemorySwap limits the sum of memory and swap.
 	CPUShares, NanoCPUs int64
@@ -31,9 +31,9 @@ func (o object) number(name string) (n int64) {
 	return n
 }
 
-// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. If o does not
-// already have that limit, it is returned unchanged. Docker omits a limit that the kernel does not support, such as the
-// swap limit on some machines (see verifyPlatformContainerResources in Docker's source).
+// withLimit returns a copy of o in which the named limit of a cgroup controller has the given value. It never adds a
+// limit that o lacks, because Docker omits the limits that the kernel does not support. An example is the swap limit on
+// some machines (see verifyPlatformContainerResources in Docker's source).
 func (o object) withLimit(controller, name string, value int64) object {
 	limits := o.child(controller)
 	if limits.number(name) <= 0 {
@@ -64,11 +64,10 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits checks that withLimits sets limits in the same way as Docker. Docker has generated the configuration c
-// for a container, and the parameter holds that container's limits. Applying these limits to c must therefore change
-// nothing. If something changes, checkLimits returns an Unsupported error.
-func (c *config) checkLimits(own Limits) error {
-	ours := c.withLimits(own)
+// checkLimits returns an Unsupported error unless withLimits sets limits in the same way as Docker. c is a
+// configuration that Docker has generated from the original limits, so applying those limits again must change nothing.
+func (c *config) checkLimits(original Limits) error {
+	ours := c.withLimits(original)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {
 		return Unsupported("the engine sets the limits of its containers in a way that this release of the agent does not know")
 	}

@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// limited returns the configuration that the engine would write for the limits l. The parameter swap is the JSON text
-// of the swap limit, or is empty. An N in that text is replaced by l.MemorySwap. The parameter more is JSON text that
-// is appended to the "resources" object.
-func limited(t *testing.T, l Limits, swap, more string) *config {
+// limited returns the configuration that Docker would write for the limits l. swapJSON is the field for the swap limit,
+// or is empty. An N in swapJSON is replaced by l.MemorySwap. extraJSON is appended to the "resources" object.
+func limited(t *testing.T, l Limits, swapJSON, extraJSON string) *config {
 	t.Helper()
 	c, err := parseConfig(fmt.Appendf(nil, `{"mounts":[{"destination":"/dev","options":["size=65536k"]},{"destination":"/dev/shm","options":["noexec","size=%d"]}],
 		"linux":{"resources":{"devices":[{"allow":false}],"memory":{"limit":%d,%s"disableOOMKiller":false},
 		"cpu":{"shares":%d,"quota":%d,"period":100000},"pids":{"limit":%d}%s}}}`,
-		l.Shm, l.Memory, strings.Replace(swap, "N", fmt.Sprint(l.MemorySwap), 1), l.CPUShares, l.NanoCPUs/10_000, l.Pids, more))
+		l.Shm, l.Memory, strings.Replace(swapJSON, "N", fmt.Sprint(l.MemorySwap), 1),
+		l.CPUShares, l.NanoCPUs/10_000, l.Pids, extraJSON))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,8 @@
-// Package oci runs containers with only an OCI runtime (crun or runc), without Docker Engine and its shim. Each
-// container copies the configuration of a reference container. Docker runs the reference container, usually from an
-// empty image, only to supply that configuration. The copies are therefore isolated exactly as the installed engine
-// would isolate them, whatever its version and settings are. Package direct creates and removes the reference
-// containers.
+// Package oci runs containers with only an OCI runtime (crun or runc), without Docker Engine and its shim.
+//
+// Each container copies the configuration of a reference container: an idle container that Docker runs, usually from an
+// empty image. The copies are therefore isolated exactly as the installed Docker would isolate them, whatever its
+// version and settings are. Package direct creates and removes the reference containers.
 //
 // A container's root file system is mounted only in the container's own mount namespace. The kernel therefore cleans up
 // the mount, even if the container or the agent crashes. Apart from that mount, a container has only a directory and a
@@ -31,9 +31,8 @@ import (
 // also keeps its compiled seccomp filters there.
 const stateDir = ".state"
 
-// Unsupported is an error that says why this package can't start containers. Either the machine lacks something, or
-// this package can't reproduce the configuration of the Docker container that it uses as a template (the reference
-// container).
+// Unsupported is an error that says why a container can't be started without Docker. Either the machine lacks
+// something, or this package can't reproduce the configuration that Docker gives its own containers.
 type Unsupported string
 
 // Error returns the reason.
@@ -116,9 +115,9 @@ func prepareForCrun() {
 	if text, _ := os.ReadFile(hybridRoot + "/cgroup.controllers"); strings.TrimSpace(string(text)) != "" {
 		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
-	// If crun has an AppArmor profile of its own, the container's processes get a label that combines crun's profile
-	// with Docker's. They then can't signal each other, because Docker's profile allows signals only between processes
-	// whose label is Docker's profile alone (containers/crun, issue 1385). So crun is run without a profile.
+	// Run crun without its AppArmor profile. Otherwise the container's processes get a label that combines crun's
+	// profile with Docker's, and can't signal each other. Docker's profile allows signals only between processes that
+	// are labelled with that profile alone (containers/crun, issue 1385).
 	if crunHasEmptyProfile() {
 		_ = os.WriteFile("/proc/thread-self/attr/apparmor/exec", []byte("exec unconfined"), 0)
 	}

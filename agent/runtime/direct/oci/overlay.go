@@ -33,31 +33,36 @@ type Image struct {
 	Resumed bool
 }
 
-// busyWithin is how long mount retries while Linux reports that a directory is in use.
-const busyWithin = 2 * time.Second
+// busyTimeout is how long mount retries while Linux reports that a directory is in use.
+const busyTimeout = 2 * time.Second
 
 // mount mounts and opens the root file system of the container whose directory is dir. It must be called in
 // overlaymount.Isolated, which gives the thread its own mount namespace.
 func mount(l overlaymount.Layers, dir string) (*os.File, error) {
-	// An index keeps the image's hard links intact. After a resume, all of a sandbox's files are in its image.
+	// The overlayfs option index=on keeps the image's hard links intact when a linked file is changed. That matters
+	// most for a resumed sandbox, because all of its files are then part of its image.
 	//
-	// With an index, Linux refuses a directory that is the upper directory of another overlay. Docker Engine writes
-	// layers through such overlays, and one of them can linger in another mount namespace, usually for a moment.
-	for began := time.Now(); time.Since(began) < busyWithin; time.Sleep(busyWithin / 100) {
+	// With index=on, the mount fails with EBUSY if a layer is also the upper directory of another overlay. Docker
+	// writes layers through overlays, and one of those can linger in another mount namespace. It usually ends within a
+	// moment, so the loop retries.
+	for began := time.Now(); time.Since(began) < busyTimeout; time.Sleep(busyTimeout / 100) {
 		root, err := mountOnce(l, dir, "index=on")
 		if !errors.Is(err, unix.EBUSY) {
 			return root, err
 		}
 	}
 	if _, err := os.Lstat(filepath.Join(dir, workDir, "index")); err == nil {
-		return mountOnce(l, dir, "index=on") // An earlier mount may have put changed files into the index.
+		// An earlier mount may have put changed files into the index, so the index can't be turned off.
+		return mountOnce(l, dir, "index=on")
 	}
 	return mountOnce(l, dir, "index=off")
 }
 
-// mountOnce makes one attempt for mount. The options are explained in Linux's Documentation/filesystems/overlayfs.rst.
+// mountOnce tries once to mount the root file system. Linux's Documentation/filesystems/overlayfs.rst explains the
+// options.
 func mountOnce(l overlaymount.Layers, dir, index string) (*os.File, error) {
-	// Linux refuses the directories of an earlier volatile mount, even a failed one, until this marker is removed.
+	// A mount with the option "volatile" leaves a marker, even if it fails. Linux refuses to mount the same directories
+	// again until the marker is removed.
 	if err := os.RemoveAll(filepath.Join(dir, workDir, "work/incompat/volatile")); err != nil {
 		return nil, err
 	}
@@ -65,15 +70,18 @@ func mountOnce(l overlaymount.Layers, dir, index string) (*os.File, error) {
 		"lowerdir="+strings.Join(l.Lower, ":"),
 		"upperdir="+filepath.Join(dir, upperDir),
 		"workdir="+filepath.Join(dir, workDir),
-		// Without this option, each removal of a container would sync the whole underlying file system. With it, a
-		// crash of the machine can lose the container's writes. That is harmless, because no container survives it.
+		// Without "volatile", each removal of a container would sync the whole underlying file system. With it, a crash
+		// of the machine can lose the container's writes. That is harmless, because no container survives a crash.
 		"volatile",
 		index,
 	)
 }
 
-// reopenRoot opens the root file system of a container that an earlier process of the agent has started. It must be
-// called with c.mu held. A read-only overlay of the same directories would not do, because it ignores the index.
+// reopenRoot opens the root file system of a container that an earlier agent process has started. It must be called
+// with c.mu held.
+//
+// Mounting the same directories as a read-only overlay would not work. A read-only overlay ignores overlayfs's index,
+// which holds the changes to hard-linked files.
 func (c *Container) reopenRoot() (root *os.File, err error) {
 	if c.init != nil {
 		root, err = c.init.openRoot()
@@ -81,7 +89,7 @@ func (c *Container) reopenRoot() (root *os.File, err error) {
 			return root, err
 		}
 	}
-	// The first mount has ended with the container's processes.
+	// The container's processes have ended, and its mount has disappeared with them. Mount the overlay again.
 	l, err := c.Layers()
 	if err != nil {
 		return nil, err
@@ -125,15 +133,17 @@ func (i Image) makeVolumes(root string) error {
 	return nil
 }
 
-// setAside moves those of initwire.AccountFiles below root that could prevent the container's start to initwire.Aside.
-// It needs no protection from symbolic links, because the top layer of every image makes /etc a directory.
-func setAside(root string) error {
+// moveAccountFilesAside renames /etc/passwd and /etc/group below root if they could prevent the container's start, as a
+// named pipe would. ecs-init moves them back later.
+//
+// The paths need no protection from symbolic links, because /etc is a directory in the top layer of every image.
+func moveAccountFilesAside(root string) error {
 	for _, name := range initwire.AccountFiles {
 		info, err := os.Lstat(root + name)
 		if err != nil || initwire.IsPlainAccountFile(info.Mode(), info.Size()) {
 			continue
 		}
-		// The sandbox may have put something in the way.
+		// The sandbox may have created a file or directory with the new name.
 		if err := os.RemoveAll(root + initwire.Aside(name)); err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ var underAgentUnit = sync.OnceValue(func() bool {
 // the setting cgroup-parent. It is called for every container. The error is an Unsupported.
 func cgroupParent() (string, error) {
 	if !underAgentUnit() {
-		return plainParent, nil
+		return defaultParent, nil
 	}
 	return delegatedCgroup(delegatedFile)
 }

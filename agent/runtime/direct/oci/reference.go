@@ -39,8 +39,8 @@ const (
 // Containers that are started without Docker do not need the hook, because the agent sets up their network.
 const networkHook = "libnetwork-setkey"
 
-// Reference holds the OCI configuration and the layers of a "reference container". That is a container which Docker
-// runs as a template: the agent copies its configuration to start other containers without Docker. A Reference is safe
+// Reference holds the OCI configuration and the layers of a reference container. A reference container is an idle
+// Docker container whose configuration the agent copies to start other containers without Docker. A Reference is safe
 // for concurrent use.
 type Reference struct {
 	// Files maps the paths of network files, such as /etc/hosts and /etc/resolv.conf, to their content. It is empty if
@@ -52,7 +52,7 @@ type Reference struct {
 	Image Image
 
 	config *config
-	// compiled is the configuration with the seccomp filter that crun has compiled. It is nil until keepFilter sets it.
+	// compiled is config plus the seccomp filter that crun has compiled. It is nil until cacheFilter sets it.
 	compiled   atomic.Pointer[config]
 	filterOnce sync.Once
 	root       unix.Stat_t // root has the owner and the mode of the container's root directory.
@@ -99,11 +99,12 @@ type config struct {
 	parent string
 }
 
-// Learn reads the configuration and the layers of a running Docker container, which then serves as a template for other
-// containers. pid is the container's first process. The parameter own holds the limits that the container was created
-// with. driverDir is the directory of Docker's storage driver. Learn returns an Unsupported error if the copies would
-// be less isolated than the original.
-func Learn(pid int, driverDir string, own Limits) (*Reference, error) {
+// Learn reads the configuration and the layers of a running Docker container, so that other containers can copy them.
+// It returns an Unsupported error if the copies would be less isolated than the original.
+//
+// pid is the container's first process, and limits holds the limits that it was created with. driverDir is the
+// directory of Docker's storage driver.
+func Learn(pid int, driverDir string, limits Limits) (*Reference, error) {
 	// The parent of the process is containerd's shim, whose working directory contains the configuration.
 	shim := statusNumber(pid, "PPid")
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cwd/%s", shim, configFile))
@@ -119,7 +120,7 @@ func Learn(pid int, driverDir string, own Limits) (*Reference, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := config.checkLimits(own); err != nil {
+	if err := config.checkLimits(limits); err != nil {
 		return nil, err
 	}
 	ref.config = config
@@ -314,10 +315,10 @@ func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
 // filterAnnotation is the annotation that passes a compiled seccomp filter to crun (crun(1), "Extensions to OCI").
 const filterAnnotation = "run.oci.seccomp_bpf_data"
 
-// keepFilter stores the seccomp filter that crun has compiled while starting c, so that later containers can reuse it.
-// Compiling the filter takes a fifth of the processor time of a short task. keepFilter must be called in the mount
+// cacheFilter stores the seccomp filter that crun has compiled while starting c, so that later containers can reuse it.
+// Compiling the filter takes a fifth of the processor time of a short task. cacheFilter must be called in the mount
 // namespace in which c was started.
-func (ref *Reference) keepFilter(c *Container) {
+func (ref *Reference) cacheFilter(c *Container) {
 	ref.filterOnce.Do(func() {
 		filter, err := os.ReadFile(filepath.Join(c.state(), c.ID(), "seccomp.bpf"))
 		if err != nil || len(filter) == 0 {
