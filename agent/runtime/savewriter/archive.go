@@ -18,9 +18,9 @@ import (
 const (
 	xattrRecord = "SCHILY.xattr."
 	capability  = "security.capability"
-	// maxXattrs is a size limit in bytes for extended attributes. Linux applies it to each value, and to the list of a
-	// file's attribute names. This package also applies it to all extended attributes of one file together.
-	maxXattrs = 64 << 10
+	// maxXattrBytes limits the total size of one file's extended attributes. Linux has the same limit for a single
+	// value, and for the list of a file's attribute names.
+	maxXattrBytes = 64 << 10
 )
 
 // archive writes entries to a tar.
@@ -28,16 +28,16 @@ type archive struct {
 	from   Source
 	out    *sparse.Writer
 	opener *opener
-	// buffer is scratch space for reading files. It has at least maxXattrs bytes, because extended attributes are read
-	// into it too.
+	// buffer is scratch space for reading files. Its length is at least maxXattrBytes, because extended attributes are
+	// read into it too.
 	buffer []byte
-	// firstName detects hard links. If the same file was already written to the archive under another path, firstName
-	// returns that path, and the entry is written as a link to it. Otherwise firstName returns "".
-	firstName func(*entry) (string, error)
-	disk      tarfile.Footprint
-	// size is the total size of the entries written so far, and is used to enforce the limit on a layer's size. The
-	// earlier check in scan() is not enough, because scan() does not read extended attributes.
-	size total
+	// hardLinkTarget returns the path under which the archive already contains the entry's file, or "" if it does not.
+	// An entry with a target is written as a hard link.
+	hardLinkTarget func(*entry) (string, error)
+	disk           tarfile.Footprint
+	// size enforces the limit on a layer's size while the entries are written. The function scan has checked that limit
+	// before, but without counting extended attributes.
+	size layerSize
 }
 
 func (a *archive) add(ctx context.Context, e *entry) (err error) {
@@ -52,7 +52,7 @@ func (a *archive) add(ctx context.Context, e *entry) (err error) {
 	if e.kind() != 0 {
 		h.Uid, h.Gid = a.from.UIDs.inside(e.stat.Uid), a.from.GIDs.inside(e.stat.Gid)
 	}
-	h.Linkname, err = a.firstName(e)
+	h.Linkname, err = a.hardLinkTarget(e)
 	switch {
 	case err != nil:
 		return err
@@ -82,7 +82,8 @@ func (a *archive) add(ctx context.Context, e *entry) (err error) {
 	return a.writeHeader(e, h, nil, 0)
 }
 
-// writeHeader begins an entry. data lists the extents whose bytes will follow.
+// writeHeader writes the tar header of an entry. data lists the parts of the file that are not holes, whose bytes the
+// caller writes next.
 func (a *archive) writeHeader(e *entry, h *tar.Header, data sparse.Map, xattrBytes int) error {
 	if err := a.size.addBytes(e, max(data.OnDisk(), int64(xattrBytes))); err != nil {
 		return err
@@ -128,9 +129,9 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 
 // addXattrs puts the file's capabilities and its "user.*" attributes into the header, and returns their size in bytes.
 //
-// When existing image layers (Source.Unpacked) are merged into one, the merged layer must be equivalent to them, so the
-// file's ACLs are added too. The exception is when a user namespace remaps the user IDs: ACLs contain such IDs, and
-// addXattrs does not translate them.
+// When unpacked image layers are merged (Source.Unpacked), addXattrs also adds the file's ACLs, because the merged
+// layer must be equivalent to the originals. It omits the ACLs if a user namespace remaps user IDs, because it does not
+// translate the IDs inside an ACL.
 //
 // All other attributes are left out. Some are specific to the machine, such as SELinux labels. Others have a special
 // meaning to overlayfs, which would act on them when the saved layer is mounted.
@@ -139,13 +140,13 @@ func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err err
 	if n == 0 || errors.Is(err, unix.ENOTSUP) {
 		return 0, nil
 	}
-	n, err = unix.Flistxattr(fd, a.buffer[:maxXattrs])
+	n, err = unix.Flistxattr(fd, a.buffer[:maxXattrBytes])
 	if err != nil {
 		return 0, unreadable(e.path, err)
 	}
 	h.PAXRecords = map[string]string{}
 	for name := range strings.SplitSeq(string(a.buffer[:n]), "\x00") {
-		if a.from.Unpacked != nil && name == a.from.markPrefix()+"metacopy" {
+		if a.from.Unpacked != nil && name == a.from.overlayXattrPrefix()+"metacopy" {
 			return 0, dependsOnOtherLayer(e.path)
 		}
 		isACL := a.from.Unpacked != nil && a.from.UIDs == nil && strings.HasPrefix(name, "system.posix_acl_")
@@ -153,15 +154,15 @@ func (a *archive) addXattrs(fd int, e *entry, h *tar.Header) (bytes int, err err
 		if name != capability && !isACL && !isUserAttribute {
 			continue
 		}
-		n, err = unix.Fgetxattr(fd, name, a.buffer[:maxXattrs])
+		n, err = unix.Fgetxattr(fd, name, a.buffer[:maxXattrBytes])
 		if err != nil {
 			return 0, unreadable(e.path, err)
 		}
 		bytes += len(name) + n
-		if bytes > maxXattrs || strings.Contains(name, "=") {
+		if bytes > maxXattrBytes || strings.Contains(name, "=") {
 			return 0, fmt.Errorf(
 				`%w: the extended attributes of %s have more than %d bytes, or "=" in a name: remove them`,
-				runtime.ErrCannotSave, quoted(e.path), maxXattrs)
+				runtime.ErrCannotSave, quoted(e.path), maxXattrBytes)
 		}
 		value := a.buffer[:n]
 		if name == capability {

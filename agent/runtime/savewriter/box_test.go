@@ -35,18 +35,18 @@ type box struct {
 	// saved lists the digests of the layers that the last save returned, the lowest first.
 	saved []string
 	tars  map[string][]byte // tars holds the content of each layer by its digest.
-	// If whole is true, a save gets no access to the overlay's upper directory (Source.Upper), and so has to store all
-	// files. This imitates a container engine that does not keep a container's changes apart from its image.
-	whole bool
+	// noUpper hides the overlay's upper directory (Source.Upper), so that a save has to store all files. This imitates
+	// a container engine that does not keep a container's changes apart from its image.
+	noUpper bool
 
-	// room is the capacity in bytes of the spool, the temporary storage to which a save copies files.
-	room  int
-	quota int64 // quota is passed as runtime.SaveRequest.Quota.
-	// meanwhile lets a test change files during a save, as the container's processes would. It is called repeatedly,
-	// but never while the save has frozen (paused) the fake container.
-	meanwhile func()
-	onFreeze  func()
-	frozen    bool
+	// spoolCapacity limits the spool, the temporary file to which a save copies files, in bytes.
+	spoolCapacity int
+	quota         int64 // quota is passed as runtime.SaveRequest.Quota.
+	// whileRunning lets a test change files during a save, as the container's processes would. It is called repeatedly,
+	// but never while the fake container is frozen (paused).
+	whileRunning func()
+	onFreeze     func()
+	frozen       bool
 	// spool holds the file data that the last save copied to temporary storage. copiedFrozen counts the bytes that were
 	// copied while the fake container was frozen (paused).
 	spool        []byte
@@ -60,7 +60,8 @@ func newBox(t testing.TB, options string) *box {
 	if !unpack.Possible() {
 		t.Skip("needs root to mount an overlay")
 	}
-	b := &box{t: t, dir: t.TempDir(), tars: map[string][]byte{}, room: 1 << 31, meanwhile: func() {}, onFreeze: func() {}}
+	b := &box{t: t, dir: t.TempDir(), tars: map[string][]byte{}, spoolCapacity: 1 << 31,
+		whileRunning: func() {}, onFreeze: func() {}}
 	b.check(sh(b.dir, imageScript))
 	root := b.mount("lowerdir=lower,upperdir=upper,workdir=work,volatile," + options)
 	t.Cleanup(func() { root.Close() })
@@ -68,10 +69,10 @@ func newBox(t testing.TB, options string) *box {
 	b.files = Container{History: History(b.dir + "/history"),
 		Running: func(ctx context.Context, do func(context.Context) error) error { return do(ctx) },
 		Frozen: func(ctx context.Context, do func(context.Context) error) error {
-			b.meanwhile()
+			b.whileRunning()
 			b.frozen = true
 			b.onFreeze()
-			defer func() { b.frozen = false; b.meanwhile() }()
+			defer func() { b.frozen = false; b.whileRunning() }()
 			return do(ctx)
 		},
 		Open: func(ctx context.Context) (from Source, err error) {
@@ -81,7 +82,7 @@ func newBox(t testing.TB, options string) *box {
 				Index:   overlaymount.IndexOf(mountinfo.Mount{Options: "workdir=work"}, b.dir),
 				History: b.files.History,
 			}
-			if from.Root, err = os.Open(b.root); err == nil && !b.whole {
+			if from.Root, err = os.Open(b.root); err == nil && !b.noUpper {
 				from.Upper, err = os.Open(b.dir + "/upper")
 			}
 			return from, err
@@ -111,13 +112,13 @@ func (b *box) put(name string, size int) {
 }
 
 func (b *box) Write(p []byte) (int, error) {
-	if len(b.spool)+len(p) > b.room {
+	if len(b.spool)+len(p) > b.spoolCapacity {
 		return 0, unix.ENOSPC
 	}
 	if b.spool = append(b.spool, p...); b.frozen {
 		b.copiedFrozen += len(p)
 	} else {
-		b.meanwhile()
+		b.whileRunning()
 	}
 	return len(p), nil
 }
@@ -152,15 +153,15 @@ func (b *box) save() int {
 	return layer.Len()
 }
 
-// saveAndCompare saves the fake container's files as image layers. A save may freeze (pause) the container several
-// times. saveAndCompare checks that the layers hold the files as they were during the last freeze.
+// saveAndCompare saves the fake container's files, and checks that the saved layers hold the files as they were during
+// the save's last freeze.
 func (b *box) saveAndCompare() {
 	b.t.Helper()
 	var want map[string]string
 	b.onFreeze = func() { want = b.tree(b.root) }
 	b.save()
 	dirs := []string{"lower"}
-	if b.whole {
+	if b.noUpper {
 		dirs = []string{"empty"}
 	}
 	for i, digest := range b.saved {

@@ -128,7 +128,7 @@ func TestWritesToAMappingOfAHugeHoleAreSaved(t *testing.T) {
 }
 
 func TestOnlyDataCountsTowardsTheLimitOfAnImage(t *testing.T) {
-	var size total
+	var size layerSize
 	half := &entry{stat: unix.Stat_t{Size: 1 << 40, Blocks: 16 << 30 / statBlock}}
 	if err := errors.Join(size.add(half, half.stat.Size), size.add(half, half.stat.Size)); err != nil {
 		t.Fatal(err)
@@ -167,7 +167,7 @@ func TestAFileWithAWriteLeaseIsSavedAndKeepsItsLease(t *testing.T) {
 
 func TestASaveWaitsForALeaseOutsideOfTheOverlay(t *testing.T) {
 	b := newBox(t, "redirect_dir=on")
-	b.whole = true
+	b.noUpper = true
 	f := b.lease("a/c")
 	time.AfterFunc(4*leasePoll, func() { f.Close() })
 	b.save()

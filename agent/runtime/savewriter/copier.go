@@ -17,23 +17,24 @@ const endOfTar = 1024
 
 var errChanged = errors.New("the file has changed since it was listed")
 
-// copier reads the entries of a layer from a container. It keeps them in a temporary file (the spool) until the layer
-// is written.
+// copier copies the entries of a layer from a container to a temporary file, the spool. The entries wait there until
+// the layer is written.
 type copier struct {
 	spool   runtime.Spool
 	full    bool  // full is true if the spool accepts no more data, or if there is no spool.
 	size    int64 // size is the number of bytes in the spool.
-	spooled map[version]extent
+	spooled map[spoolKey]extent
 	buffer  []byte
 }
 
 type extent struct{ start, end int64 }
 
 func newCopier(spool runtime.Spool) *copier {
-	return &copier{spool: spool, full: spool == nil, spooled: map[version]extent{}, buffer: make([]byte, copyAtOnce)}
+	return &copier{spool: spool, full: spool == nil, spooled: map[spoolKey]extent{},
+		buffer: make([]byte, copyBufferSize)}
 }
 
-// Write appends p to the temporary file c.spool.
+// Write appends p to the spool.
 func (c *copier) Write(p []byte) (int, error) {
 	if _, err := c.spool.Write(p); err != nil {
 		c.full = true
@@ -44,32 +45,33 @@ func (c *copier) Write(p []byte) (int, error) {
 }
 
 func (c *copier) has(i item) bool {
-	at, ok := c.spooled[i.version()]
+	at, ok := c.spooled[i.spoolKey()]
 	return ok && at.end <= c.size
 }
 
-// remainingWork estimates the work of copying the items that have not been copied yet. The result is their size in
-// bytes, plus a fixed cost for each item.
+// remainingWork estimates the cost, in bytes, of copying the items that are not in the spool yet. Each item costs its
+// size plus openCostBytes.
 func (c *copier) remainingWork(items []item) (bytes int64) {
 	// Opening a file takes about as long as copying this many bytes.
-	const opening = 16 << 10
+	const openCostBytes = 16 << 10
 	for _, i := range items {
 		if !c.has(i) {
-			bytes += i.Size + opening
+			bytes += i.Size + openCostBytes
 		}
 	}
 	return bytes
 }
 
-// keep copies the items from the container to the temporary file c.spool, and stops when that file is full.
+// spoolItems copies the items from the container to the spool, and stops when the spool is full.
 //
-// If the container is running, a file may change while it is being copied. The inconsistent copy is never used: the key
-// of c.spooled includes a hash of the file's metadata, and the change alters that hash. A write through a memory
-// mapping may not alter the metadata. So while the container runs, keep skips the files that may be mapped.
-func (c *copier) keep(ctx context.Context, from Source, items []item, frozen bool) error {
+// If the container is running, a file may change while it is being copied. The inconsistent copy is never used, because
+// copies are looked up by a hash of the file's metadata, and the changed file has a new hash. However, a write through
+// a memory mapping may leave the metadata unchanged. So while the container runs, spoolItems skips the files that may
+// be mapped.
+func (c *copier) spoolItems(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.close()
-	out := bufio.NewWriterSize(c, copyAtOnce)
+	out := bufio.NewWriterSize(c, copyBufferSize)
 	defer out.Flush() // The error can be ignored, because a failed write sets c.full.
 	for _, i := range items {
 		if c.full || c.has(i) {
@@ -78,7 +80,7 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 		start := c.size + int64(out.Buffered())
 		err := r.write(ctx, out, i)
 		if err == nil {
-			c.spooled[i.version()] = extent{start, c.size + int64(out.Buffered())}
+			c.spooled[i.spoolKey()] = extent{start, c.size + int64(out.Buffered())}
 			continue
 		}
 		canSkip := !frozen || c.full
@@ -89,14 +91,14 @@ func (c *copier) keep(ctx context.Context, from Source, items []item, frozen boo
 	return nil
 }
 
-// writeLayer writes the items as a tar archive. If an item has already been copied to the temporary file c.spool, it is
-// read from there. Any other item is read from the container, which must then be frozen.
+// writeLayer writes the items as a tar archive. It reads each item from the spool if possible. Any other item is read
+// from the container, which must then be frozen.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
 	defer r.close()
 	for _, i := range items {
 		if c.has(i) {
-			err = c.replay(to, c.spooled[i.version()])
+			err = c.replay(to, c.spooled[i.spoolKey()])
 		} else {
 			err = r.write(ctx, to, i)
 		}
@@ -140,7 +142,7 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 	}
 	a := &r.archive
 	a.out = sparse.NewWriter(to)
-	a.firstName = func(*entry) (string, error) { return i.linkTo, nil }
+	a.hardLinkTarget = func(*entry) (string, error) { return i.linkTo, nil }
 	if i.Kind == deleted {
 		dir, name := split(i.path)
 		err = a.add(ctx, &entry{path: join(dir, whiteoutPrefix+name)})
@@ -150,7 +152,7 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 				if stampOf(&e.stat) != i.Stamp || a.from.Writers.mayChange(e) {
 					return errChanged
 				}
-				a.out = sparse.NewWriter(whileUnchanged{to, e.handle, i.Stamp})
+				a.out = sparse.NewWriter(changeCheckWriter{to, e.handle, i.Stamp})
 			}
 			return a.add(ctx, e)
 		})
@@ -164,17 +166,17 @@ func (r *itemReader) write(ctx context.Context, to io.Writer, i item) (err error
 	return a.out.Flush()
 }
 
-// whileUnchanged is a writer through which a file of a running container is copied. Write fails if the metadata of the
-// original file has changed. The copy is then useless, and finishing it would waste time and disk space. Write checks
-// only when it gets a full buffer (copyAtOnce bytes), so small files are not checked.
-type whileUnchanged struct {
+// changeCheckWriter aborts the copy of a file when the file's metadata changes. The copy is useless by then, and
+// finishing it would waste time and disk space. Only a Write of a full buffer (copyBufferSize bytes) checks the
+// metadata, so small files are never checked.
+type changeCheckWriter struct {
 	to     io.Writer
 	handle int
 	stamp  uint64
 }
 
-func (w whileUnchanged) Write(p []byte) (int, error) {
-	if len(p) == copyAtOnce {
+func (w changeCheckWriter) Write(p []byte) (int, error) {
+	if len(p) == copyBufferSize {
 		var now unix.Stat_t
 		err := unix.Fstat(w.handle, &now)
 		if err != nil || stampOf(&now) != w.stamp {

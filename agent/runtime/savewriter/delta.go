@@ -7,17 +7,19 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// delta holds the entries of a new image layer, by path. The layer contains the changes to a container's files since
-// they were last saved. A directory has the kind opaqueDir, which hides its content in older layers, only if it has
-// been replaced since that save.
+// delta holds the changes to a container's files since their last save, by path. The changes become the entries of a
+// new image layer.
+//
+// In a delta, only a directory that was replaced since the last save has the kind opaqueDir. That kind hides the
+// directory's content in older layers.
 type delta map[string]record
 
-// between compares two listings of a container's files, and returns the changes from the first to the second. The
-// Source is used to look up files in the container.
+// diffListings returns the changes between two listings of a container's files. It may use the Source to check whether
+// a file still exists.
 //
 // The function assumes that a file of the image never reappears once the container has deleted or replaced it.
 // Overlayfs guarantees this.
-func between(old, now listing, from Source) delta {
+func diffListings(old, now listing, from Source) delta {
 	d := delta{}
 	replaced := map[string]bool{}
 	remaining := 0
@@ -63,9 +65,9 @@ func isBelow(path string, dirs map[string]bool) bool {
 	return false
 }
 
-// addDeletions adds a whiteout (a deletion marker) for each path that is listed in old but no longer exists. It skips a
-// path whose parent directory was deleted or replaced. A whiteout for such a path would hide nothing, and Linux might
-// show it as a directory entry that cannot be opened.
+// addDeletions adds a whiteout (a deletion marker) for each path in old that no longer exists. It skips a path whose
+// parent directory was deleted or replaced. A whiteout there would hide nothing, and Linux might list it as a file that
+// cannot be opened.
 func (d delta) addDeletions(old, now listing, from Source, replaced map[string]bool) {
 	finder := finder{root: from.Root}
 	defer finder.close()
@@ -80,9 +82,9 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 		}
 		exists := false
 		if old.Borrows {
-			// The old listing may include unchanged files of the image, listed only because they were hard links to
-			// changed files. Such a file can be missing from the new listing and still exist, so look it up. An error
-			// is taken to mean that the file was deleted.
+			// This may be an unchanged file of the image, which was in the old listing only as a hard link to a changed
+			// file. In that case the file can exist although the new listing lacks it, so look it up. An error counts
+			// as a deletion.
 			_ = finder.with(path, func(e *entry) error {
 				exists = e.isFile() || e.isDir()
 				return nil
@@ -94,19 +96,20 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 	}
 }
 
-// addLinksAndParents adds the other names (hard links) of each file in the delta, because a hard link cannot point into
-// another layer. It also adds the parent directories of each entry, because a directory that the layer does not list
-// would lose its owner and mode. A delta with hard links gets overlaymount.LinksMarker.
+// addLinksAndParents adds the entries that a layer needs besides the changed files:
+//   - All hard links of each file in d, because a hard link cannot point into another layer.
+//   - overlaymount.LinksMarker, if d has any hard links.
+//   - The parent directories of each entry, because a directory that the layer omits would lose its owner and mode.
 func (d delta) addLinksAndParents(now listing) {
-	groups := map[uint64]bool{}
+	linkGroups := map[uint64]bool{}
 	for _, r := range d {
-		if r.group != 0 {
-			groups[r.group] = true
+		if r.linkGroup != 0 {
+			linkGroups[r.linkGroup] = true
 		}
 	}
-	if len(groups) > 0 {
+	if len(linkGroups) > 0 {
 		for path, r := range now.Files {
-			if groups[r.group] {
+			if linkGroups[r.linkGroup] {
 				d[path] = r
 			}
 		}
@@ -128,19 +131,19 @@ type item struct {
 	record
 }
 
-// version is the key under which the copier remembers an item that it has copied to its temporary file. Items with the
-// same version produce the same bytes in the layer's tar archive, so the copy can be reused. That does not hold for a
-// stamp of 0, because the file may then have changed unnoticed.
+// spoolKey identifies the copy of an item in the spool, the save's temporary file. Items with equal keys produce the
+// same bytes in the layer, so they can use the same copy. The exception is a stamp of 0, which means that the file may
+// have changed unnoticed.
 //
-// The key leaves out record.Size and record.holes. They are computed from the file's number of disk blocks, which can
-// grow when Linux writes an unchanged file to the disk. The stamp covers the file's length.
-type version struct {
+// The key omits record.Size and record.holes. Both depend on the file's number of disk blocks, which can grow when
+// Linux flushes an unchanged file. The stamp already covers the file's length.
+type spoolKey struct {
 	path, linkTo string
 	stamp        uint64
 	kind         kind
 }
 
-func (i item) version() version { return version{i.path, i.linkTo, i.Stamp, i.Kind} }
+func (i item) spoolKey() spoolKey { return spoolKey{i.path, i.linkTo, i.Stamp, i.Kind} }
 
 // items returns the entries of d in the order in which they are written to the layer's tar archive: each directory is
 // followed by its content.
@@ -148,9 +151,9 @@ func (d delta) items() []item {
 	items, first := make([]item, 0, len(d)), map[uint64]string{}
 	for _, path := range slices.SortedFunc(maps.Keys(d), comparePaths) {
 		r := d[path]
-		items = append(items, item{path, first[r.group], r})
-		if r.group != 0 && first[r.group] == "" {
-			first[r.group] = path
+		items = append(items, item{path, first[r.linkGroup], r})
+		if r.linkGroup != 0 && first[r.linkGroup] == "" {
+			first[r.linkGroup] = path
 		}
 	}
 	return items

@@ -26,8 +26,8 @@ func join(dir, name string) string {
 // finder opens files by their paths without following any symbolic link. A finder must be closed.
 type finder struct {
 	root *os.File
-	// at is the path of the open directory dir, relative to root.
-	at string
+	// dirPath is the path of dir, relative to root.
+	dirPath string
 	// dir is the directory that contains the most recently opened file, or nil. It stays open because the next file is
 	// often in the same directory.
 	dir *os.File
@@ -52,7 +52,7 @@ func (f *finder) with(path string, use func(*entry) error) error {
 }
 
 func (f *finder) enter(dir string) error {
-	if f.dir != nil && f.at == dir {
+	if f.dir != nil && f.dirPath == dir {
 		return nil
 	}
 	parent := f.root
@@ -63,7 +63,7 @@ func (f *finder) enter(dir string) error {
 			return err
 		}
 		f.dir = next
-		f.at = dir
+		f.dirPath = dir
 		parent = next
 	}
 	return nil

@@ -14,9 +14,9 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// History is the path of a directory that describes the earlier saves of one container. A save writes the container's
-// changed files as an image layer. For each such layer, the directory holds an index, which lists the container's files
-// at the time of the save. The container must have no access to the directory.
+// History is the path of a directory that describes the earlier saves of one container. Each save writes the
+// container's changed files as an image layer, and adds an index file to the directory. The index lists the container's
+// files at the time of the save. The container must have no access to the directory.
 //
 // An index file's name is a hash of the digests of its layer and of the saved layers underneath. Two indexes with the
 // same name thus describe the same files. Concurrent saves therefore need no lock, and an index from a failed save
@@ -45,11 +45,13 @@ func (h History) names() map[string]bool {
 	return names
 }
 
-// find looks for the layers of an image that earlier saves of this container have produced. image lists the digests of
-// the image's layers, lowest first. The result own is the part of that list for which h has an index file. If there are
-// several such parts, find picks the one that ends highest. complete is true if own ends with the image's top layer, or
-// if the image has no layers.
-func (h History) find(image []string) (own []string, complete bool) {
+// find returns the layers of an image that earlier saves of this container have written. Both image and saved hold
+// layer digests, the lowest first.
+//
+// saved is a range of consecutive layers for which h has an index file. Among several such ranges, find picks the one
+// that ends nearest to the top of the image. complete is true if saved ends with the image's top layer, or if the image
+// has no layers.
+func (h History) find(image []string) (saved []string, complete bool) {
 	names := h.names()
 	for end := len(image); end > 0; end-- {
 		for first := max(0, end-maxLayers); first < end; first++ {
@@ -100,7 +102,8 @@ func (h History) write(layers []string, x index) error {
 	return os.Rename(f.Name(), filepath.Join(string(h), indexName(layers)))
 }
 
-// prune deletes the history's index files, except those that describe the given layers.
+// prune deletes the index files that are no longer needed. For the layers [a, b], it keeps the indexes of [a] and of
+// [a, b].
 func (h History) prune(layers []string) {
 	names := h.names()
 	delete(names, linksName)

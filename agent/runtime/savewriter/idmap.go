@@ -42,10 +42,10 @@ func (m IDMap) inside(id uint32) int {
 
 // capabilityInside returns a file's capabilities as the container sees them.
 //
-// If capabilities are set inside a user namespace, Linux stores them in revision 3 of its format. That revision
-// includes the host's id for the namespace's root user, so the capabilities would have no effect on another machine.
-// They are therefore converted to revision 2, which has no such id. The format is vfs_ns_cap_data in Linux's
-// include/uapi/linux/capability.h.
+// It converts them from revision 3 to revision 2 of Linux's format (vfs_ns_cap_data in
+// include/uapi/linux/capability.h). Linux uses revision 3 for capabilities that are set inside a user namespace. Only
+// that revision includes the host's id of the namespace's root user, which would make the capabilities ineffective on
+// another machine.
 func (m IDMap) capabilityInside(value []byte) []byte {
 	const revisionAt, rootAt = 3, 20
 	isRevision3 := len(value) == rootAt+4 && value[revisionAt] == 3

@@ -81,7 +81,7 @@ func (l ImageLinks) searchAndKeep(ctx context.Context, do func(imageLink) error)
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	out := bufio.NewWriterSize(f, copyAtOnce)
+	out := bufio.NewWriterSize(f, copyBufferSize)
 	list := gob.NewEncoder(out)
 	size := 0
 	err = l.search(ctx, func(link imageLink) error {

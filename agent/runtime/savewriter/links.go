@@ -9,57 +9,59 @@ import (
 const (
 	// maxLinkMemory limits the memory for tracking hard links, in bytes. It is enough for about half a million files.
 	maxLinkMemory = 128 << 20
-	// mapEntry is the approximate memory overhead of one entry in links.open, in bytes. It excludes the file's path.
-	mapEntry = 100
+	// mapEntryBytes is the approximate memory that one map entry for a file takes, without the file's path.
+	mapEntryBytes = 100
 )
 
-// links remembers each file that has several names (hard links) until all its names have been seen.
+// links tracks the files with several hard links during a walk. It forgets a file once the walk has seen all its links.
 type links struct {
-	open   map[inode]linkedFile
-	memory int
+	incomplete map[inode]linkedFile
+	memory     int
 }
 
 type inode struct{ device, number uint64 }
 
 type linkedFile struct {
-	first  string
-	unseen uint64
+	firstPath   string
+	unseenLinks uint64
 }
 
-// note records one name of a file. It returns the path under which the file was first seen, or "" if the file has not
-// been seen before.
-func (l *links) note(e *entry) (first string, err error) {
+// add counts e as one seen link of its file. It returns the path of the file's first link, or "" if e is the first.
+func (l *links) add(e *entry) (firstPath string, err error) {
 	if !e.isFile() || e.stat.Nlink < 2 {
 		return "", nil
 	}
-	f, known := l.open[e.inode()]
+	f, known := l.incomplete[e.inode()]
 	switch {
 	case !known:
-		if l.open == nil {
-			l.open = map[inode]linkedFile{}
+		if l.incomplete == nil {
+			l.incomplete = map[inode]linkedFile{}
 		}
-		l.open[e.inode()] = linkedFile{e.path, uint64(e.stat.Nlink) - 1}
-		return "", l.charge(len(e.path) + mapEntry)
-	case f.unseen > 1:
-		l.open[e.inode()] = linkedFile{f.first, f.unseen - 1}
+		l.incomplete[e.inode()] = linkedFile{e.path, uint64(e.stat.Nlink) - 1}
+		return "", l.charge(len(e.path) + mapEntryBytes)
+	case f.unseenLinks > 1:
+		l.incomplete[e.inode()] = linkedFile{f.firstPath, f.unseenLinks - 1}
 	default:
-		delete(l.open, e.inode())
-		l.memory -= len(f.first) + mapEntry
+		delete(l.incomplete, e.inode())
+		l.memory -= len(f.firstPath) + mapEntryBytes
 	}
-	return f.first, nil
+	return f.firstPath, nil
 }
 
-// incomplete returns the imageLink.Inode of each recorded file that has hard links that have not been recorded yet.
-func (l *links) incomplete() map[uint32]bool {
-	inodes := make(map[uint32]bool, len(l.open))
-	for inode := range l.open {
+// incompleteInodes returns the inode numbers of the files for which l has seen some hard links, but not all. It keeps
+// only the low 32 bits of each number, because an overlay may change the high bits.
+func (l *links) incompleteInodes() map[uint32]bool {
+	inodes := make(map[uint32]bool, len(l.incomplete))
+	for inode := range l.incomplete {
 		inodes[uint32(inode.number)] = true
 	}
 	return inodes
 }
 
-// lacksNames reports whether e is a file with several hard links, of which only some have been recorded so far.
-func (l *links) lacksNames(e *entry) bool { return e.isFile() && l.open[e.inode()].unseen > 0 }
+// hasUnseenLinks reports whether l has seen some hard links of the file e, but not all.
+func (l *links) hasUnseenLinks(e *entry) bool {
+	return e.isFile() && l.incomplete[e.inode()].unseenLinks > 0
+}
 
 func (l *links) charge(bytes int) error {
 	l.memory += bytes

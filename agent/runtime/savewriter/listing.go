@@ -18,7 +18,7 @@ import (
 // change it.
 var maxListingMemory = 80 << 20
 
-var errTooMany = errors.New("the files are too many for a listing")
+var errTooManyFiles = errors.New("the files are too many for a listing")
 
 // listing describes the files that have to be stored when a container is saved. It holds only their metadata.
 type listing struct {
@@ -27,9 +27,9 @@ type listing struct {
 	// Borrows is true if the listing may include unchanged files from the container's image. Such a file has to be
 	// saved if it is a hard link to a changed file, because a hard link cannot point into another layer.
 	Borrows bool
-	// root is a hash of the root directory's metadata. The root directory is not in Files, because a layer has no entry
-	// for it.
-	root uint64
+	// rootStamp is a hash of the root directory's metadata. The root directory is not in Files, because a layer has no
+	// entry for it.
+	rootStamp uint64
 }
 
 // fingerprint returns a hash of the listing. It returns 0 if the hash would be unreliable, because some file could
@@ -39,10 +39,10 @@ type listing struct {
 // start of the second. Even a file that was created and deleted in between is noticed, because it has changed the ctime
 // of its directory.
 func (l listing) fingerprint() uint64 {
-	if l.root == 0 {
+	if l.rootStamp == 0 {
 		return 0
 	}
-	sum := l.root
+	sum := l.rootStamp
 	for path, r := range l.Files {
 		if r.Stamp == 0 {
 			return 0
@@ -72,13 +72,13 @@ type record struct {
 	// sum counts each file once.
 	Size int64
 	Kind kind
-	// Layer is the index of the saved layer that holds this version of the file. The bottom layer has the index 0.
-	// Layer is set after the file has been saved.
+	// Layer says which saved layer holds this version of the file, counting from 0 at the bottom. It is set after the
+	// file has been saved.
 	Layer uint8
-	// holes is the size of the file's holes in bytes, divided like Size.
+	// holes is the size of the file's holes in bytes, divided by the number of hard links.
 	holes int64
-	// group has the same value for all hard links of a file. It is 0 if the file has only one name.
-	group uint64
+	// linkGroup has the same value for all hard links of a file. It is 0 if the file has only one name.
+	linkGroup uint64
 }
 
 func (r record) same(as record) bool { return r.Kind == as.Kind && r.Stamp == as.Stamp && r.Stamp != 0 }
@@ -105,37 +105,37 @@ func fileClock() time.Time {
 	return time.Unix(now.Unix())
 }
 
-// isRecent reports whether a file's ctime is so recent that the file could change again and keep the same ctime. That
-// is possible because file timestamps are coarse. settled is the earliest ctime that a future change can give to a
-// file.
-func isRecent(s *unix.Stat_t, settled time.Time) bool {
+// isRecent reports whether a file could change again and keep its ctime, which is possible because timestamps are
+// coarse. cutoff is the earliest ctime that a future or unfinished write can have.
+func isRecent(s *unix.Stat_t, cutoff time.Time) bool {
 	if s.Ctim.Nsec == 0 {
-		// This file system may round ctime down to whole seconds. A future change could then get a ctime that lies up
-		// to a second before the time in the parameter settled.
-		settled = settled.Add(-time.Second)
+		// This file system may round ctime down to whole seconds, so a future write could get a ctime up to a second
+		// before cutoff.
+		cutoff = cutoff.Add(-time.Second)
 	}
 	changed := time.Unix(s.Ctim.Unix())
 	// A ctime that is a second or more in the future does not count as recent. Such a file was changed before the
 	// system clock was set back.
-	return !changed.Before(settled) && time.Until(changed) < time.Second
+	return !changed.Before(cutoff) && time.Until(changed) < time.Second
 }
 
-// list returns the metadata of the container's files that have to be saved. The parameter frozen says whether the
-// container is paused. If it is not, files that vanish during the call are left out. list clears the map files and
-// reuses it for the result, because allocating a new map would prolong the pause.
+// list returns the metadata of the container's files that have to be saved. If the container is not frozen, files that
+// vanish during the call are left out.
+//
+// The result reuses the given map, which list clears first. Allocating a new map would prolong the freeze.
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
 	l := listing{Files: files}
 	w := newWalker(from.withoutAUFS())
 	w.setStatOnly(frozen)
-	settled := fileClock().Add(-from.Writers.Lag)
+	cutoff := fileClock().Add(-from.Writers.Lag)
 	memory := 0
 	mapped := map[string]inode{}
 	var root unix.Stat_t
-	if err := unix.Fstat(int(from.Root.Fd()), &root); err == nil && !isRecent(&root, settled) {
-		l.root = stampOf(&root)
+	if err := unix.Fstat(int(from.Root.Fd()), &root); err == nil && !isRecent(&root, cutoff) {
+		l.rootStamp = stampOf(&root)
 	}
-	note := func(e *entry) error {
+	addEntry := func(e *entry) error {
 		dir, name := split(e.path)
 		at, r := e.path, record{Kind: file, Stamp: stampOf(&e.stat)}
 		switch {
@@ -154,25 +154,25 @@ func list(ctx context.Context, from Source, frozen bool, files map[string]record
 			}
 		}
 		if e.isFile() && e.stat.Nlink > 1 {
-			r.group = hashOf(e.stat.Dev, e.stat.Ino)
+			r.linkGroup = hashOf(e.stat.Dev, e.stat.Ino)
 		}
-		if isRecent(&e.stat, settled) {
+		if isRecent(&e.stat, cutoff) {
 			r.Stamp = 0
 		} else if from.Writers.mayChange(e) {
 			mapped[at] = e.inode()
 		}
 		l.Files[at] = r
-		memory += len(at) + mapEntry
+		memory += len(at) + mapEntryBytes
 		if memory > maxListingMemory {
-			return errTooMany
+			return errTooManyFiles
 		}
 		return nil
 	}
 	var err error
-	l.Borrows, err = scan(ctx, w, note)
+	l.Borrows, err = scan(ctx, w, addEntry)
 	if err == nil && l.Borrows {
 		memory = 0
-		err = w.walk(ctx, from.Upper, note)
+		err = w.walk(ctx, from.Upper, addEntry)
 	}
 	if err != nil {
 		return l, err
@@ -188,7 +188,7 @@ func (l listing) stampContent(ctx context.Context, from Source, frozen bool, fil
 	defer finder.close()
 	opener := newOpener(from, frozen)
 	defer opener.close()
-	buffer := sync.OnceValue(func() []byte { return make([]byte, copyAtOnce) })
+	buffer := sync.OnceValue(func() []byte { return make([]byte, copyBufferSize) })
 	for path, inode := range files {
 		if _, done := sums[inode]; !done {
 			sums[inode] = 0

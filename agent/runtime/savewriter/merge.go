@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// Each save of a container's changed files adds a layer to the saved image. Once earlier saves have added
-	// manyLayers layers, a save also merges layers of similar size.
-	manyLayers = 8
+	// mergeThreshold is the number of saved layers at which a save starts to merge layers of similar size. Without a
+	// merge, each save of changed files adds one layer.
+	mergeThreshold = 8
 	// maxLayers is the maximum number of layers that the saves of one container may add to its image.
 	maxLayers = 16
 	// entryBytes is roughly how many bytes the header of one tar entry takes in the object store.
@@ -19,25 +19,26 @@ const (
 
 func (r record) weight() int64 { return r.Size + entryBytes }
 
-// usage describes the image layers that earlier saves of a container have written. For each layer, it says how many
-// bytes are still needed (live), and how many belong to files that have since been replaced or deleted (dead).
-type usage struct {
+// layerUsage describes how much of each saved layer is still needed. The saved layers are the image layers that earlier
+// saves of a container have written.
+type layerUsage struct {
+	// live and dead hold a size in bytes for each layer, the oldest first. live counts the files that are still needed,
+	// and dead counts those that have since been replaced or deleted.
 	live, dead []int64
 	// added is the size in bytes of the files that have changed since the last save. They go into a new layer.
 	added int64
-	// onDisk is an upper bound for the disk space, in bytes, that a new layer with only the changes since the last save
-	// will take when it is unpacked.
+	// onDisk is an upper bound for the unpacked size of the new layer in bytes, if no older layer is merged into it.
 	onDisk int64
-	// fixed is how many of the oldest layers must not be merged into the new layer. Merging a layer stores a second
-	// copy of its files, and copies of these layers would exceed the owner's storage quota.
-	fixed int
+	// unmergeable is the number of oldest layers that are too large to merge into the new layer. A merge stores a
+	// second copy of a layer's files, and that copy would exceed the owner's storage quota.
+	unmergeable int
 }
 
-// usageOf computes how much is still needed of each image layer that earlier saves of a container have written. "last"
-// lists the files in those layers, "now" lists the container's current files, and d holds the differences. quota is the
-// maximum size in bytes of a layer that results from a merge, or 0 for no limit.
-func usageOf(last index, now listing, d delta, quota int64) usage {
-	u := usage{live: make([]int64, len(last.Weights))}
+// layerUsageOf computes how much of each saved layer is still needed. last lists the files in the saved layers, now
+// lists the container's current files, and d holds the differences. quota limits the size of a merged layer in bytes,
+// and 0 means no limit.
+func layerUsageOf(last index, now listing, d delta, quota int64) layerUsage {
+	u := layerUsage{live: make([]int64, len(last.Weights))}
 	var holes int64
 	for path, r := range now.Files {
 		if _, changed := d[path]; changed {
@@ -51,62 +52,63 @@ func usageOf(last index, now listing, d delta, quota int64) usage {
 		u.dead = append(u.dead, all-u.live[i])
 	}
 	u.onDisk = u.added + 2*minEntrySize*int64(len(d))
-	// Holes count towards an image's size in a cluster that cannot keep them, so they may require a merge. Holes beyond
-	// the limit are ignored, because no merge could make them fit there.
+	// Older agents fill the holes of sparse files. In a cluster of such agents, holes count towards the limit on an
+	// image's size, and so may require a merge. If the holes alone reach the limit, no merge can help, so they are
+	// ignored.
 	if holes < api.MaxImageBytes {
 		u.onDisk += holes
 	}
 	written := u.added
-	for i := len(u.live) - 1; quota > 0 && i >= 0 && u.fixed == 0; i-- {
+	for i := len(u.live) - 1; quota > 0 && i >= 0 && u.unmergeable == 0; i-- {
 		written += u.live[i]
 		if written > quota {
-			u.fixed = min(i+1, maxLayers-1)
+			u.unmergeable = min(i+1, maxLayers-1)
 		}
 	}
 	return u
 }
 
-// wastes reports whether the layers of a saved container would waste too much space if the next save kept the oldest
-// `kept` layers and merged the rest. Too much means more than half the size of the files that are still needed.
+// wastesSpace reports whether too much space would be wasted after a save that keeps the given number of oldest layers
+// and merges the rest. The waste is too much if it exceeds half the size of the files that are still needed.
 //
 // Waste consists of replaced or deleted files (u.dead) and the overhead of each layer (layerBytes). Waste that no merge
 // can remove does not count, or else every save could merge the layers again. For example, the overhead of one layer
 // does not count, because even a full merge leaves one layer.
-func (u usage) wastes(kept int) bool {
-	layers := kept - u.fixed
+func (u layerUsage) wastesSpace(kept int) bool {
+	layers := kept - u.unmergeable
 	if kept < len(u.live) || u.added > 0 {
 		layers++
 	}
 	needed, wasted := u.added, int64(max(layers-1, 0))*layerBytes
 	for i, live := range u.live {
 		needed += live
-		if i >= u.fixed && i < kept {
+		if i >= u.unmergeable && i < kept {
 			wasted += u.dead[i]
 		}
 	}
 	return wasted > needed/2
 }
 
-// keep decides which layers from a container's earlier saves the next save merges. It returns how many of the oldest
-// layers stay unchanged. The other layers are dropped, and their files that are still needed go into the new layer.
-// maxGrowth is the number of bytes by which the unpacked size of the saved image may grow.
-func (u usage) keep(maxGrowth int64) int {
+// layersToKeep returns how many of the oldest saved layers the next save leaves unchanged. The save merges the other
+// layers: it drops them, and writes their live files to the new layer. maxGrowth is the number of bytes by which the
+// unpacked image may grow.
+func (u layerUsage) layersToKeep(maxGrowth int64) int {
 	all, written := len(u.live), u.added
 	switch {
 	case u.onDisk > maxGrowth:
 		return 0
-	case u.onDisk == 0 && all < maxLayers && !u.wastes(all):
+	case u.onDisk == 0 && all < maxLayers && !u.wastesSpace(all):
 		return all
 	}
-	for kept := all; kept > u.fixed; kept-- {
+	for kept := all; kept > u.unmergeable; kept-- {
 		live := u.live[kept-1]
-		similarSize := all >= manyLayers && live <= 2*written
-		tooMany := all >= maxLayers && kept >= manyLayers
+		similarSize := all >= mergeThreshold && live <= 2*written
+		tooMany := all >= maxLayers && kept >= mergeThreshold
 		mostlyLive := live > u.dead[kept-1]
-		if !similarSize && !tooMany && mostlyLive && !u.wastes(kept) {
+		if !similarSize && !tooMany && mostlyLive && !u.wastesSpace(kept) {
 			return kept
 		}
 		written += live
 	}
-	return u.fixed
+	return u.unmergeable
 }

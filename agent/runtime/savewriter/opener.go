@@ -30,7 +30,7 @@ type opener struct {
 }
 
 func newOpener(from Source, frozen bool) *opener {
-	return &opener{upper: finder{root: from.Upper}, metacopy: from.markPrefix() + "metacopy", frozen: frozen}
+	return &opener{upper: finder{root: from.Upper}, metacopy: from.overlayXattrPrefix() + "metacopy", frozen: frozen}
 }
 
 func (o *opener) close() { o.upper.close() }

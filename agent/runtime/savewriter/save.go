@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// littleWork is an amount of changed data, in bytes, that is small enough to copy while the container is frozen
-	// (paused). Copying that much takes about a millisecond.
-	littleWork = 1 << 20
+	// smallCopyBytes is how much changed data is acceptable to copy while the container is frozen (paused). Copying
+	// that much takes about a millisecond.
+	smallCopyBytes = 1 << 20
 	// maxRounds limits how many times one save lists and copies the changed files while the container keeps running.
 	maxRounds = 3
 )
@@ -26,9 +26,9 @@ const (
 // Container is a running container whose files are saved repeatedly.
 type Container struct {
 	History History
-	// Touched lists the directories that change in every container merely because it starts, such as /etc. If the
-	// container has never been saved, Unchanged ignores changes to their times and modes. Such a trivial change should
-	// not trigger the first save, which is costly because it also stores the whole image.
+	// Touched lists the directories that change in every container merely because it starts, such as /etc. Until the
+	// container's first save, Unchanged ignores changes to their times and modes. The first save also stores the whole
+	// image, which is too costly for such a trivial change.
 	Touched []string
 	// Open returns the container's files as they are mounted now. The caller closes the Source.
 	Open func(context.Context) (Source, error)
@@ -43,9 +43,9 @@ type Container struct {
 // Unchanged reports whether a save can be skipped because the files have not changed. It does not freeze the container.
 // runtime.Saver.Unchanged has the full contract.
 func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
-	own, complete := c.History.find(q.Saved)
-	last := c.History.read(own)
-	if !complete || len(last.Weights) != len(own) {
+	saved, complete := c.History.find(q.Saved)
+	last := c.History.read(saved)
+	if !complete || len(last.Weights) != len(saved) {
 		return false
 	}
 	from, err := c.Open(ctx)
@@ -60,38 +60,39 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 		})
 		return err == nil && len(now.Files) == 0
 	}
-	if err != nil || len(between(last.Listing, now, from)) > 0 {
+	if err != nil || len(diffListings(last.Listing, now, from)) > 0 {
 		return false
 	}
-	// A save may be needed even without a change, in order to merge layers. This happens if the last save recorded many
-	// deletions, because the deleted files still take space in the older layers.
-	return !usageOf(last, now, nil, q.Quota).wastes(len(own))
+	// Even without a change, a save may be needed to merge layers. For example, after the last save has deleted many
+	// files, those files still take space in the older layers.
+	return !layerUsageOf(last, now, nil, q.Quota).wastesSpace(len(saved))
 }
 
 // Save writes the container's changes as one layer, as runtime.Saver.WriteChanges specifies. It returns the digests of
 // the earlier saved layers that are kept, followed by the digest of the new layer if there is one.
 //
-// The layer must show the files at one moment, so Save has to freeze the container. To keep the freeze short, Save
-// first copies the changed files to a temporary file (q.Spool) while the container runs. It does so in up to maxRounds
-// rounds. It then freezes the container, lists the files once more, and copies only the files that have changed since.
-// Finally it assembles the layer from the copies that match the last listing.
+// The layer must show the files at one moment, so Save has to freeze the container. These steps keep the freeze short:
+//  1. While the container runs, list the changed files and copy them to a temporary file (q.Spool). Do so in up to
+//     maxRounds rounds, each with a brief freeze between listing and copying.
+//  2. Freeze the container, list the files once more, and copy only those that have changed since step 1.
+//  3. Assemble the layer from the copies that match the last listing.
 //
-// That final freeze can often be skipped. Each round also freezes the container briefly before it copies. If the files
-// are listed before and after that brief freeze and nothing differs, the listing already shows them at a frozen moment.
+// Step 2 can often be skipped. If the listings before and after a brief freeze are equal, they already show the files
+// as they were during that freeze.
 func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest) (layers []string, err error) {
-	own, _ := c.History.find(q.Saved)
-	c.History.prune(own)
+	saved, _ := c.History.find(q.Saved)
+	c.History.prune(saved)
 	sum := sha256.New()
-	s := &saving{Container: c, to: io.MultiWriter(to, sum), copier: newCopier(q.Spool), old: c.History.read(own)}
-	err = c.Running(ctx, func(ctx context.Context) error { return s.prepare(ctx, own, q) })
+	s := &saving{Container: c, to: io.MultiWriter(to, sum), copier: newCopier(q.Spool), old: c.History.read(saved)}
+	err = c.Running(ctx, func(ctx context.Context) error { return s.prepare(ctx, saved, q) })
 	if err == nil {
 		err = s.write(ctx)
 	}
-	if errors.Is(err, errTooMany) {
+	if errors.Is(err, errTooManyFiles) {
 		*s = saving{Container: c, to: s.to, copier: s.copier}
-		err = s.writeUnlisted(ctx)
+		err = s.writeWithoutListing(ctx)
 	}
-	layers = slices.Clone(own[:len(s.old.Weights)])
+	layers = slices.Clone(saved[:len(s.old.Weights)])
 	if err != nil || s.needsNoLayer() {
 		return layers, err
 	}
@@ -114,9 +115,9 @@ type saving struct {
 	now listing // now is the latest listing of the container's files.
 	// delta holds the differences between s.old.Listing and s.now. They become the entries of the new layer.
 	delta delta
-	// exact is true if the container need not be frozen again: s.now matches the files as they were during the last
+	// captured is true if the container need not be frozen again: s.now shows the files as they were during the last
 	// freeze, and every entry of s.delta has been copied.
-	exact bool
+	captured bool
 }
 
 func (s *saving) needsNoLayer() bool { return len(s.delta) == 0 && len(s.old.Weights) > 0 }
@@ -137,42 +138,42 @@ func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) erro
 	if err != nil {
 		return err
 	}
-	s.delta = between(s.old.Listing, s.now, from)
+	s.delta = diffListings(s.old.Listing, s.now, from)
 	return use(from)
 }
 
 // prepare is the first phase of a save, during which the container keeps running. It chooses which layers of earlier
 // saves to keep, and then copies the changed files to a temporary file (q.Spool).
-func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveRequest) error {
+func (s *saving) prepare(ctx context.Context, saved []string, q runtime.SaveRequest) error {
 	awaitTick()
-	choose := func(from Source) error {
-		kept := usageOf(s.old, s.now, s.delta, q.Quota).keep(q.Room)
+	chooseLayers := func(from Source) error {
+		kept := layerUsageOf(s.old, s.now, s.delta, q.Quota).layersToKeep(q.Room)
 		if kept < len(s.old.Weights) {
-			s.old = s.History.read(own[:kept])
-			s.delta = between(s.old.Listing, s.now, from)
+			s.old = s.History.read(saved[:kept])
+			s.delta = diffListings(s.old.Listing, s.now, from)
 		}
 		return nil
 	}
-	// beforeFreeze is the hash of the file listing from the previous round, taken before copyAhead briefly froze the
-	// container. If the next listing has the same hash, no file has changed. beforeFreeze is 0 if a process can write
-	// to files without changing their metadata, because an equal hash then proves nothing.
+	// beforeFreeze is the fingerprint of the previous round's listing, taken before copyAhead briefly froze the
+	// container. If the next listing has the same fingerprint, no file has changed. beforeFreeze is 0 if a process can
+	// write to files without changing their metadata, because equal fingerprints then prove nothing.
 	var beforeFreeze uint64
 	previousWork := int64(math.MaxInt64)
 	for round := range maxRounds {
-		err := s.compare(ctx, false, choose)
+		err := s.compare(ctx, false, chooseLayers)
 		if err != nil || s.copier.full {
 			return err
 		}
 		items := s.delta.items()
 		work := s.copier.remainingWork(items)
-		now := s.now.fingerprint()
-		unchanged := now != 0 && now == beforeFreeze
-		// If Borrows is set, the saved layers may hold unchanged files of the container's image, which s.now need not
-		// list. An unchanged fingerprint then says nothing about those files. s.compare has checked whether they were
-		// deleted, but only while the container was running. So the container must be frozen again.
-		s.exact = work == 0 && unchanged && !s.old.Listing.Borrows
-		mayBeIdle := round == 0 && now != 0
-		worthCopying := work > littleWork && work <= previousWork/2
+		fingerprint := s.now.fingerprint()
+		unchanged := fingerprint != 0 && fingerprint == beforeFreeze
+		// If Borrows is set, the container must be frozen again. The saved layers may then hold unchanged files of the
+		// image, as hard links to changed files. s.now may omit those files, so its fingerprint does not reveal their
+		// deletion. s.compare has looked for such deletions, but only while the container was running.
+		s.captured = work == 0 && unchanged && !s.old.Listing.Borrows
+		mayBeIdle := round == 0 && fingerprint != 0
+		worthCopying := work > smallCopyBytes && work <= previousWork/2
 		if !mayBeIdle && !worthCopying {
 			break
 		}
@@ -182,10 +183,10 @@ func (s *saving) prepare(ctx context.Context, own []string, q runtime.SaveReques
 		}
 		beforeFreeze = 0
 		if writers.none() {
-			beforeFreeze = now
+			beforeFreeze = fingerprint
 		}
 		previousWork = work
-		choose = func(Source) error { return nil }
+		chooseLayers = func(Source) error { return nil }
 	}
 	return nil
 }
@@ -218,11 +219,11 @@ func (s *saving) copyAhead(ctx context.Context, items []item) (Writers, error) {
 	if err != nil {
 		return Writers{}, err
 	}
-	return from.Writers, s.copier.keep(ctx, from, items, false)
+	return from.Writers, s.copier.spoolItems(ctx, from, items, false)
 }
 
 func (s *saving) write(ctx context.Context) (err error) {
-	if !s.exact {
+	if !s.captured {
 		err = s.catchUp(ctx)
 	}
 	if err != nil || s.needsNoLayer() || s.copier.full {
@@ -231,14 +232,13 @@ func (s *saving) write(ctx context.Context) (err error) {
 	return s.copier.writeLayer(ctx, s.to, Source{}, s.delta.items())
 }
 
-// catchUp freezes the container and lists its files. It adds to the save's temporary file the changes that s.prepare
-// has not copied yet. If that file is full, catchUp writes the whole layer to s.to before it lets the container
-// continue.
+// catchUp freezes the container, lists its files, and copies the remaining changes to the save's temporary file. If the
+// temporary file is full, catchUp writes the whole layer to s.to before it lets the container continue.
 func (s *saving) catchUp(ctx context.Context) error {
 	return s.Frozen(ctx, func(ctx context.Context) error {
 		return s.compare(ctx, true, func(from Source) error {
 			items := s.delta.items()
-			err := s.copier.keep(ctx, from, items, true)
+			err := s.copier.spoolItems(ctx, from, items, true)
 			if err != nil || s.needsNoLayer() || !s.copier.full {
 				return err
 			}
@@ -247,9 +247,9 @@ func (s *saving) catchUp(ctx context.Context) error {
 	})
 }
 
-// writeUnlisted writes the layer without first listing the changed files. It is the fallback if their list does not fit
-// in memory. The container stays frozen during the whole copy, so no list is needed to detect further changes.
-func (s *saving) writeUnlisted(ctx context.Context) error {
+// writeWithoutListing is the fallback for a container whose changed files are too many to list in memory. It keeps the
+// container frozen during the whole copy, so it needs no listing to detect further changes.
+func (s *saving) writeWithoutListing(ctx context.Context) error {
 	c, start := s.copier, s.copier.size
 	err := s.Frozen(ctx, func(ctx context.Context) error {
 		from, err := s.Open(ctx)
@@ -258,7 +258,7 @@ func (s *saving) writeUnlisted(ctx context.Context) error {
 		}
 		defer from.Close()
 		if !c.full {
-			out := bufio.NewWriterSize(c, copyAtOnce)
+			out := bufio.NewWriterSize(c, copyBufferSize)
 			err = errors.Join(Write(ctx, out, from), out.Flush())
 		}
 		if c.full {

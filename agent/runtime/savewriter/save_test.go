@@ -45,7 +45,7 @@ func (b *box) mutate(r *rand.Rand) {
 	}
 	changes := []func() error{
 		func() error { return write(r.Int64N(5000)) },
-		func() error { return write(littleWork * (r.Int64N(4) / 3)) },
+		func() error { return write(smallCopyBytes * (r.Int64N(4) / 3)) },
 		func() error { _ = write(0); return os.Chtimes(name, time.Unix(1, 0), time.Unix(1, 0)) },
 		func() error { return os.MkdirAll(name, 0o750) },
 		remove,
@@ -71,27 +71,26 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			options := []string{"redirect_dir=on,index=on", "redirect_dir=on,metacopy=on", "redirect_dir=off",
 				"userxattr", "redirect_dir=on", "redirect_dir=on,index=on"}
 			b := newBox(t, options[seed%len(options)])
-			b.whole = seed%5 == 4
+			b.noUpper = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				// Each round saves the changed files as a new image layer. Give that layer a file that never changes,
-				// so that the test builds up several layers. Otherwise later changes might replace all files of the
-				// layer, and the next save might merge it with others.
+				// Give each round's layer a file that never changes, so that several layers build up. Without that
+				// file, later changes might replace all files of the layer, and a save would then merge it with others.
 				b.put(fmt.Sprint("new", i), r.IntN(20_000))
 				for range r.IntN(12) {
 					b.mutate(r)
 				}
 				before := b.saved
-				b.room, b.meanwhile = 1<<30, func() {}
+				b.spoolCapacity, b.whileRunning = 1<<30, func() {}
 				switch indexes, _ := filepath.Glob(b.dir + "/history/*"); r.IntN(10) {
 				case 0:
-					b.room = r.IntN(20_000)
+					b.spoolCapacity = r.IntN(20_000)
 				case 1:
 					if len(indexes) > 0 {
 						b.check(os.Truncate(indexes[r.IntN(len(indexes))], 100))
 					}
 				case 2, 3, 4, 5:
-					b.meanwhile = func() { b.mutate(r) }
+					b.whileRunning = func() { b.mutate(r) }
 				}
 				if b.saveAndCompare(); r.IntN(8) == 0 {
 					// Forget the layer that was just saved. This simulates a control node that fails to record the new
@@ -117,7 +116,7 @@ func TestASaveWritesOnlyWhatHasChanged(t *testing.T) {
 	if !b.unchanged() {
 		t.Error("a new container differs from its image")
 	}
-	b.put("a/large", 3*littleWork)
+	b.put("a/large", 3*smallCopyBytes)
 	if b.save(); b.copiedFrozen > 0 {
 		t.Errorf("%d bytes were copied during the freeze", b.copiedFrozen)
 	}
@@ -199,9 +198,9 @@ func TestWritesAroundAFreezeAreSaved(t *testing.T) {
 	var count byte
 	write := func() { count++; b.check(os.WriteFile(b.root+"f", []byte{count}, 0o644)) }
 	for range 10 {
-		b.meanwhile = write
+		b.whileRunning = write
 		b.save()
-		if b.meanwhile = func() {}; b.unchanged() {
+		if b.whileRunning = func() {}; b.unchanged() {
 			t.Fatal("the write after the freeze is not noticed")
 		}
 		b.saveAndCompare()
@@ -209,15 +208,15 @@ func TestWritesAroundAFreezeAreSaved(t *testing.T) {
 }
 
 func TestTheCopyOfAChangingFileIsGivenUp(t *testing.T) {
-	const size = 8 * littleWork
+	const size = 8 * smallCopyBytes
 	b := newBox(t, "index=off")
 	b.put("log", size)
-	b.meanwhile = func() {
+	b.whileRunning = func() {
 		if len(b.spool) > 0 {
 			b.check(os.Chtimes(b.root+"log", time.Now(), time.Now()))
 		}
 	}
-	if b.saveAndCompare(); len(b.spool) > size+littleWork {
+	if b.saveAndCompare(); len(b.spool) > size+smallCopyBytes {
 		t.Errorf("%d bytes were copied for a file of %d", len(b.spool), size)
 	}
 }
@@ -264,7 +263,7 @@ func TestWritesToAMappingAreSaved(t *testing.T) {
 
 func (b *box) checkMapping(name string) {
 	t := b.t
-	b.put(name, 2*littleWork)
+	b.put(name, 2*smallCopyBytes)
 	f, err := os.OpenFile(b.root+name, os.O_RDWR, 0)
 	b.check(err)
 	page, err := unix.Mmap(int(f.Fd()), 0, 1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -280,9 +279,9 @@ func (b *box) checkMapping(name string) {
 	b.saveAndCompare()
 	page[0]++
 	steps := 0
-	b.meanwhile = func() {
-		// Saving the files freezes the container briefly. b.meanwhile is called just before that freeze, just after it,
-		// and then while the files are copied. So the third call changes the file after the freeze, in mid-save.
+	b.whileRunning = func() {
+		// Change the file while it is being copied. The first two calls come just before and just after the save's
+		// brief freeze, so the third is the first during the copy.
 		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))
@@ -293,8 +292,8 @@ func (b *box) checkMapping(name string) {
 
 func TestRecentFilesAreNotTrusted(t *testing.T) {
 	now := time.Now().Truncate(time.Second).Add(time.Millisecond)
-	// now is one millisecond past a full second, so the file that is one millisecond old has a ctime without a
-	// fraction. That case simulates a file system that stores only whole seconds.
+	// The case with an age of one millisecond simulates a file system that stores only whole seconds. Its ctime has no
+	// fraction, because now is one millisecond past a full second.
 	for age, want := range map[time.Duration]bool{0: true, 1: false, time.Millisecond: true, -time.Hour: false} {
 		if got := isRecent(&unix.Stat_t{Ctim: unix.NsecToTimespec(now.Add(-age).UnixNano())}, now); got != want {
 			t.Errorf("a file of the age %s: got %t", age, got)
@@ -308,8 +307,8 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 	b.put("first", 10_000)
 	b.save()
 	maxListingMemory = 1
-	for _, b.room = range []int{0, 1 << 30} {
-		b.put(fmt.Sprint(b.room), 1)
+	for _, b.spoolCapacity = range []int{0, 1 << 30} {
+		b.put(fmt.Sprint(b.spoolCapacity), 1)
 		if b.saveAndCompare(); len(b.saved) != 1 {
 			t.Errorf("got %d layers, want 1", len(b.saved))
 		}
@@ -350,11 +349,12 @@ func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
 }
 
 func TestLayersAreMergedAtTheLimitsOfAnImage(t *testing.T) {
-	u := usage{dead: make([]int64, maxLayers), added: 1, onDisk: minEntrySize}
+	u := layerUsage{dead: make([]int64, maxLayers), added: 1, onDisk: minEntrySize}
 	for i := range maxLayers {
 		u.live = append(u.live, 1<<(60-3*i))
 	}
-	if many, large := u.keep(minEntrySize), u.keep(minEntrySize-1); many != manyLayers-1 || large != 0 {
+	if many, large := u.layersToKeep(minEntrySize), u.layersToKeep(minEntrySize-1); many != mergeThreshold-1 ||
+		large != 0 {
 		t.Errorf("%d of too many layers are kept, and %d of too large ones", many, large)
 	}
 }

@@ -9,10 +9,10 @@ import "context"
 // of them. If some are not among the changed files, scan finds them, tells w to include them in later walks, and
 // returns true. It does not call visit for those added links.
 func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bool, err error) {
-	var size total
+	var size layerSize
 	var linked links
 	err = w.walk(ctx, w.from.Upper, func(e *entry) error {
-		first, err := linked.note(e)
+		first, err := linked.add(e)
 		if err == nil {
 			err = visit(e)
 		}
@@ -38,7 +38,7 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 //     hard links in other directories do not.
 func includeOtherNames(ctx context.Context, w *walker, linked *links) (included bool, err error) {
 	changed, err := w.from.Links.changed(ctx, linked)
-	incomplete := linked.incomplete()
+	incomplete := linked.incompleteInodes()
 	if err != nil || len(changed)+len(incomplete) == 0 {
 		return false, err
 	}
@@ -51,7 +51,7 @@ func includeOtherNames(ctx context.Context, w *walker, linked *links) (included 
 		err := finder.with(link.Path, func(e *entry) error {
 			// By now, the path may belong to another file.
 			isChanged := changed[link.Handle] && uint32(e.stat.Ino) == link.Inode
-			if !isChanged && !linked.lacksNames(e) {
+			if !isChanged && !linked.hasUnseenLinks(e) {
 				return nil
 			}
 			included = true

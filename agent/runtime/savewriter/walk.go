@@ -26,12 +26,12 @@ const (
 	maxPath = 3800
 	// maxDepth limits how deeply directories are nested. This also limits how many directories are open at once.
 	maxDepth = 256
-	// namesAtOnce is how many names are read from a directory at a time. A directory may have millions of names.
-	namesAtOnce = 128
-	// namesPerHelper is how many of a directory's file names a parallel walk hands to one extra goroutine.
-	namesPerHelper = 16
-	// maxHelpers limits how many extra goroutines visit files at the same time in a parallel walk.
-	maxHelpers = 8
+	// namesPerRead is how many names are read from a directory at a time. A directory may have millions of names.
+	namesPerRead = 128
+	// namesPerWorker is how many of a directory's file names a parallel walk hands to one extra goroutine.
+	namesPerWorker = 16
+	// maxWorkers limits how many extra goroutines visit files at the same time in a parallel walk.
+	maxWorkers = 8
 
 	whiteoutPrefix = ".wh."
 	opaqueMarker   = whiteoutPrefix + whiteoutPrefix + ".opq"
@@ -66,10 +66,10 @@ type walker struct {
 	included map[string]map[string]bool
 	visit    func(*entry) error
 
-	// If statOnly is true, the walker opens only directories, and reads just the metadata of other files. The field
-	// changing is true if the container is running. Files may then vanish during the walk.
-	statOnly, changing bool
-	helpers            chan struct{} // This semaphore limits the extra goroutines of a parallel walk.
+	// If statOnly is true, the walker opens only directories, and reads just the metadata of other files. running is
+	// true if the container is not frozen, so that files may vanish during the walk.
+	statOnly, running bool
+	workers           chan struct{} // This semaphore limits the extra goroutines of a parallel walk.
 }
 
 // directory is a directory that the walker is visiting.
@@ -77,10 +77,10 @@ type directory struct {
 	path   string
 	depth  int
 	handle int
-	// whole is true if all files inside the directory are saved, even those that have not changed.
-	whole bool
+	// saveAll is true if all files inside the directory are saved, even those that have not changed.
+	saveAll bool
 	// upper is this directory in the overlay's upper layer, where the container's changes are stored. It is nil if
-	// whole is set, or if nothing in the directory has changed.
+	// saveAll is set, or if nothing in the directory has changed.
 	upper *os.File
 }
 
@@ -107,9 +107,9 @@ func newWalker(from Source) *walker {
 // container runs, the walker skips entries that it cannot read because a program has just removed or replaced them.
 func (w *walker) setStatOnly(frozen bool) {
 	w.statOnly = true
-	w.changing = !frozen
+	w.running = !frozen
 	if frozen {
-		w.helpers = make(chan struct{}, min(2*goruntime.GOMAXPROCS(0), maxHelpers))
+		w.workers = make(chan struct{}, min(2*goruntime.GOMAXPROCS(0), maxWorkers))
 	}
 }
 
@@ -121,7 +121,7 @@ func (w *walker) include(name string) (memory int) {
 			w.included[path.Dir(name)] = map[string]bool{}
 		}
 		w.included[path.Dir(name)][path.Base(name)] = true
-		memory += len(name) + mapEntry
+		memory += len(name) + mapEntryBytes
 	}
 	return memory
 }
@@ -135,70 +135,70 @@ func (w *walker) walk(ctx context.Context, upper *os.File, visit func(*entry) er
 		defer mu.Unlock()
 		return visit(e)
 	}
-	return w.content(ctx, directory{path: ".", handle: int(w.from.Root.Fd()), whole: upper == nil, upper: upper})
+	return w.walkDir(ctx, directory{path: ".", handle: int(w.from.Root.Fd()), saveAll: upper == nil, upper: upper})
 }
 
-func (w *walker) content(ctx context.Context, d directory) error {
-	if d.whole {
-		return w.list(ctx, d, d.handle, nil)
+func (w *walker) walkDir(ctx context.Context, d directory) error {
+	if d.saveAll {
+		return w.readAndVisit(ctx, d, d.handle, nil)
 	}
-	err := w.children(ctx, d, slices.Sorted(maps.Keys(w.included[d.path])))
+	err := w.visitChildren(ctx, d, slices.Sorted(maps.Keys(w.included[d.path])))
 	if err != nil || d.upper == nil {
 		return err
 	}
-	return w.list(ctx, d, int(d.upper.Fd()), w.included[d.path])
+	return w.readAndVisit(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// list visits the children of the directory d, except for those that the parameter done contains. It reads the
-// children's names from a file descriptor, the parameter listed. That is either d.handle, which gives all children, or
-// the descriptor of d.upper, which gives only the changed ones.
-func (w *walker) list(ctx context.Context, d directory, listed int, done map[string]bool) (err error) {
-	dir, err := openDir(listed, ".")
+// readAndVisit reads names from the directory namesFD, and visits the children of d that have these names. It skips the
+// names in visited. namesFD is either d.handle, to visit all children, or the descriptor of d.upper, to visit only the
+// changed ones.
+func (w *walker) readAndVisit(ctx context.Context, d directory, namesFD int, visited map[string]bool) (err error) {
+	dir, err := openDir(namesFD, ".")
 	if err != nil {
 		return unreadable(d.path, err)
 	}
 	defer dir.Close()
-	var helping errgroup.Group
-	defer func() { err = cmp.Or(err, helping.Wait()) }()
+	var workerGroup errgroup.Group
+	defer func() { err = cmp.Or(err, workerGroup.Wait()) }()
 	for {
-		names, err := dir.Readdirnames(namesAtOnce)
+		names, err := dir.Readdirnames(namesPerRead)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return unreadable(d.path, err)
 		}
-		names = slices.DeleteFunc(names, func(name string) bool { return done[name] })
+		names = slices.DeleteFunc(names, func(name string) bool { return visited[name] })
 		for len(names) > 0 {
-			some := names[:min(len(names), namesPerHelper)]
+			some := names[:min(len(names), namesPerWorker)]
 			names = names[len(some):]
-			if len(names) > 0 && w.takeHelper() {
-				helping.Go(func() error {
-					defer func() { <-w.helpers }()
-					return w.children(ctx, d, some)
+			if len(names) > 0 && w.tryAcquireWorker() {
+				workerGroup.Go(func() error {
+					defer func() { <-w.workers }()
+					return w.visitChildren(ctx, d, some)
 				})
-			} else if err := w.children(ctx, d, some); err != nil {
+			} else if err := w.visitChildren(ctx, d, some); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-func (w *walker) takeHelper() bool {
+func (w *walker) tryAcquireWorker() bool {
 	select {
-	case w.helpers <- struct{}{}:
+	case w.workers <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-func (w *walker) children(ctx context.Context, d directory, names []string) error {
+func (w *walker) visitChildren(ctx context.Context, d directory, names []string) error {
 	e := new(entry)
 	for _, name := range names {
 		*e = entry{path: join(d.path, name)}
-		err := w.child(ctx, d, name, e)
-		canSkip := w.changing && isMissing(err)
+		err := w.visitChild(ctx, d, name, e)
+		canSkip := w.running && isMissing(err)
 		if err != nil && !canSkip {
 			return err
 		}
@@ -211,7 +211,7 @@ func isMissing(err error) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
 }
 
-func (w *walker) child(ctx context.Context, d directory, name string, e *entry) (err error) {
+func (w *walker) visitChild(ctx context.Context, d directory, name string, e *entry) (err error) {
 	if ctx.Err() != nil || w.omit[e.path] {
 		return context.Cause(ctx)
 	}
@@ -227,7 +227,7 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 	}
 	isDeleted := errors.Is(err, unix.ENOENT)
 	if isDeleted && strings.HasPrefix(name, whiteoutPrefix) {
-		return nil // The container has deleted a reserved name of its image. No layer can express that.
+		return nil // The deleted file has a name that begins with ".wh.". No layer can express that deletion.
 	}
 	if err := checkPath(e.path, d.depth+1); err != nil {
 		return err
@@ -241,18 +241,19 @@ func (w *walker) child(ctx context.Context, d directory, name string, e *entry) 
 		return w.descend(ctx, d, e)
 	case e.isFile():
 		return w.visit(e)
-	case d.depth == 0 || w.attribute(d.upper, "origin"):
-		// The file is a socket or a device, and those are not saved. It may have replaced a file of the image, so a
-		// whiteout (a deletion marker) is saved to hide that file. This is done only if the parent directory exists in
-		// the image: it is the root, or overlayfs has given it the attribute "origin". In a new directory, Linux would
-		// list the whiteout as a file that cannot be opened.
+	case d.depth == 0 || w.hasOverlayXattr(d.upper, "origin"):
+		// Sockets and devices are not saved. But this one may have replaced a file of the image, so save a whiteout (a
+		// deletion marker) to hide that file.
+		//
+		// The condition tests whether the parent directory exists in the image: it is the root, or overlayfs has given
+		// it the attribute "origin". In a new directory, Linux would list the whiteout as a file that cannot be opened.
 		return w.whiteout(d, name)
 	}
 	return nil
 }
 
 func (w *walker) whiteout(d directory, name string) error {
-	if d.whole {
+	if d.saveAll {
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(d.path, whiteoutPrefix+name)})
@@ -262,7 +263,7 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 	if err := w.visit(e); err != nil {
 		return err
 	}
-	d := directory{path: e.path, depth: parent.depth + 1, handle: e.handle, whole: parent.whole}
+	d := directory{path: e.path, depth: parent.depth + 1, handle: e.handle, saveAll: parent.saveAll}
 	if parent.upper != nil {
 		upper, err := openDir(int(parent.upper.Fd()), path.Base(e.path))
 		if err == nil {
@@ -276,24 +277,26 @@ func (w *walker) descend(ctx context.Context, parent directory, e *entry) error 
 	//   - It is a volume.
 	//   - It was deleted and created again, which overlayfs marks as "opaque".
 	//   - It was renamed, which overlayfs marks as "redirect". An image layer has no other way to express a rename.
-	if !d.whole && (w.volumes[d.path] || w.attribute(d.upper, "opaque") || w.attribute(d.upper, "redirect")) {
-		d.whole, d.upper = true, nil
+	if !d.saveAll &&
+		(w.volumes[d.path] || w.hasOverlayXattr(d.upper, "opaque") || w.hasOverlayXattr(d.upper, "redirect")) {
+		d.saveAll, d.upper = true, nil
 		if err := w.visit(&entry{path: path.Join(d.path, opaqueMarker)}); err != nil {
 			return err
 		}
 	}
-	return w.content(ctx, d)
+	return w.walkDir(ctx, d)
 }
 
-// attribute reports whether overlayfs has set the named extended attribute on a directory of its upper layer. It
-// returns false if upper is nil. An attribute that cannot be read counts as set. At worst that makes the saved layer
-// larger, whereas the opposite guess could lose files. Linux describes the attributes in
-// Documentation/filesystems/overlayfs.rst.
-func (w *walker) attribute(upper *os.File, name string) bool {
+// hasOverlayXattr reports whether overlayfs has set the named extended attribute on a directory of its upper layer. It
+// returns false if upper is nil. Linux describes the attributes in Documentation/filesystems/overlayfs.rst.
+//
+// An attribute that cannot be read counts as set. At worst that makes the saved layer larger, whereas the opposite
+// guess could lose files.
+func (w *walker) hasOverlayXattr(upper *os.File, name string) bool {
 	if upper == nil {
 		return false
 	}
-	_, err := unix.Fgetxattr(int(upper.Fd()), w.from.markPrefix()+name, nil)
+	_, err := unix.Fgetxattr(int(upper.Fd()), w.from.overlayXattrPrefix()+name, nil)
 	return !errors.Is(err, unix.ENODATA)
 }
 

@@ -30,9 +30,9 @@
 // copies, the sandbox stays frozen until the layer is sent. If more than about half a million files have changed, the
 // agent keeps no index. Each save then copies all changed files during the freeze.
 //
-// The agent merges the top saved layers when there are eight or more layers (manyLayers). Saved layers also hold old
-// versions of files, so the agent also merges when the layers reach 1.5 times the size of the sandbox's files. A
-// merge is postponed while it would exceed the owner's quota.
+// The agent merges the top saved layers once there are eight or more (mergeThreshold). It also merges when old versions
+// of files make the saved layers 1.5 times as large as the files that are still needed. A merge is postponed while it
+// would exceed the owner's quota.
 //
 // A periodic save ends without any comparison if no process of the sandbox has run since the files were last found
 // unchanged (agent/runtime/container/rest.go).
@@ -53,8 +53,8 @@ import (
 const (
 	// Each file, even an empty one, counts as at least minEntrySize bytes towards an image's size limit.
 	minEntrySize = 4 << 10
-	// copyAtOnce is the size in bytes of the buffers through which files are copied.
-	copyAtOnce = 256 << 10
+	// copyBufferSize is the size in bytes of the buffers through which files are copied.
+	copyBufferSize = 256 << 10
 )
 
 // Source describes the files from which a layer is written. The paths in Volumes and Omit must be clean and relative to
@@ -64,7 +64,7 @@ type Source struct {
 	// Upper is the directory in which the overlay mounted at Root stores the container's changes. If Upper is nil, the
 	// layer contains all files below Root.
 	Upper *os.File
-	// Links finds the hard links of the image below Upper.
+	// Links finds the hard links in the container's image, which forms the overlay's lower layers.
 	Links ImageLinks
 	// Unpacked optionally lists the directories of unpacked image layers, top layer first. If it is set, Write merges
 	// these layers into one layer and does not read Root. The merged layer must be able to replace them, so it keeps
@@ -91,9 +91,11 @@ func (s *Source) Close() {
 	s.Upper.Close()
 }
 
-// withoutAUFS returns a Source that omits the metadata of the AUFS storage driver, which old images have in their root
-// directory. No layer can store these names. Unpacking has turned each into a whiteout, which lacks the first ".wh.",
-// and also into a directory if it had files.
+// withoutAUFS returns a Source that omits the metadata of the AUFS storage driver. Old images have this metadata in
+// their root directory, under names that no layer can store.
+//
+// Each name is omitted in two forms. Unpacking turns ".wh..wh.plnk", for example, into a whiteout named ".wh.plnk". If
+// the original contained files, unpacking also creates the directory ".wh..wh.plnk".
 func (s Source) withoutAUFS() Source {
 	s.Omit = slices.Concat(s.Omit,
 		[]string{".wh..wh.aufs", ".wh..wh.orph", ".wh..wh.plnk", ".wh.aufs", ".wh.orph", ".wh.plnk"})
@@ -104,13 +106,13 @@ func (s Source) withoutAUFS() Source {
 // the call. If a file's name or size is not allowed in an image, the error wraps runtime.ErrCannotSave or
 // runtime.ErrTooLarge. Unless from.Unpacked is set, Write checks all names and sizes before it writes anything.
 func Write(ctx context.Context, to io.Writer, from Source) error {
-	a := archive{from: from, out: sparse.NewWriter(to), opener: newOpener(from, true), buffer: make([]byte, copyAtOnce),
-		firstName: new(links).note}
+	a := archive{from: from, out: sparse.NewWriter(to), opener: newOpener(from, true),
+		buffer: make([]byte, copyBufferSize), hardLinkTarget: new(links).add}
 	defer a.opener.close()
 	add := func(e *entry) error { return a.add(ctx, e) }
 	var err error
 	if from.Unpacked != nil {
-		err = unpackedWalker{&from, add}.content(ctx, ".", from.Unpacked, from.Below)
+		err = unpackedWalker{&from, add}.walkDir(ctx, ".", from.Unpacked, from.Below)
 	} else {
 		w := newWalker(from.withoutAUFS())
 		_, err = scan(ctx, w, func(*entry) error { return nil })
@@ -124,20 +126,22 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 	return a.out.Close()
 }
 
-// total is the size of a layer in bytes, for comparison with api.MaxImageBytes. Each entry counts as at least
+// layerSize is the size of a layer in bytes, for comparison with api.MaxImageBytes. Each entry counts as at least
 // minEntrySize bytes.
-type total int64
+type layerSize int64
 
-// add counts an entry whose content has the given length. It estimates from the metadata how much of that is in holes.
-func (t *total) add(e *entry, length int64) error { return t.addBytes(e, min(length, e.dataBytes())) }
+// add counts an entry with length bytes of content. It leaves out holes, as estimated from the file's metadata.
+func (t *layerSize) add(e *entry, length int64) error {
+	return t.addBytes(e, min(length, e.dataBytes()))
+}
 
-func (t *total) addBytes(e *entry, bytes int64) error {
+func (t *layerSize) addBytes(e *entry, bytes int64) error {
 	bytes = max(bytes, minEntrySize)
 	if bytes > api.MaxImageBytes-int64(*t) {
 		return fmt.Errorf("%w: they passed the limit of %s at %s. Each file counts with at least %s: delete some",
 			runtime.ErrTooLarge, api.Size(api.MaxImageBytes), quoted(e.path), api.Size(minEntrySize))
 	}
-	*t += total(bytes)
+	*t += layerSize(bytes)
 	return nil
 }
 
@@ -154,8 +158,8 @@ func unreadable(path string, err error) error {
 	return fmt.Errorf("%w: %s cannot be read: %w", runtime.ErrCannotSave, quoted(path), err)
 }
 
-// markPrefix returns the prefix of the extended attributes in which overlayfs keeps its own metadata.
-func (s *Source) markPrefix() string {
+// overlayXattrPrefix returns the prefix of the extended attributes in which overlayfs keeps its own metadata.
+func (s *Source) overlayXattrPrefix() string {
 	if s.UserXattr {
 		return "user.overlay."
 	}

@@ -27,8 +27,8 @@ func sh(dir, script string) error {
 	return nil
 }
 
-// The function made returns an open temporary directory in which it has run the shell script.
-func made(t *testing.T, script string) *os.File {
+// dirFromScript returns an open temporary directory in which it has run the shell script.
+func dirFromScript(t *testing.T, script string) *os.File {
 	t.Helper()
 	dir, err := os.Open(t.TempDir())
 	if err == nil {
@@ -73,10 +73,10 @@ func wantEntries(t *testing.T, from Source, want ...string) {
 }
 
 func TestLinksAreNotFollowed(t *testing.T) {
-	outside := made(t, "mkdir volume; echo secret >volume/file").Name()
-	root := made(t, "mkfifo pipe; mkdir omitted; touch omitted/file; ln -s "+outside+" link")
+	outside := dirFromScript(t, "mkdir volume; echo secret >volume/file").Name()
+	root := dirFromScript(t, "mkfifo pipe; mkdir omitted; touch omitted/file; ln -s "+outside+" link")
 	wantEntries(t, Source{Root: root, Omit: []string{"omitted"}}, "link "+outside, "pipe")
-	wantEntries(t, Source{Root: root, Upper: made(t, ""), Volumes: []string{"link/volume"}}, "link "+outside)
+	wantEntries(t, Source{Root: root, Upper: dirFromScript(t, ""), Volumes: []string{"link/volume"}}, "link "+outside)
 }
 
 func TestWhatNoImageCanHaveIsRefusedBeforeAnyCopy(t *testing.T) {
@@ -88,7 +88,7 @@ func TestWhatNoImageCanHaveIsRefusedBeforeAnyCopy(t *testing.T) {
 	} {
 		_, closed := io.Pipe()
 		closed.Close()
-		err := Write(t.Context(), closed, Source{Root: made(t, script)})
+		err := Write(t.Context(), closed, Source{Root: dirFromScript(t, script)})
 		if !errors.Is(err, want) || len(err.Error()) > 500 || strings.Contains(err.Error(), "\033") {
 			t.Errorf("%s: got %q, want %q and a short, harmless text", script, err, want)
 		}

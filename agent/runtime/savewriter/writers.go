@@ -44,33 +44,34 @@ func (w Writers) mayChange(e *entry) bool {
 // WritersAmong finds the files that the given processes can write through memory mappings. It needs root. The result is
 // complete only if the processes are frozen.
 func WritersAmong(ctx context.Context, pids []int) Writers {
-	w, left := Writers{Mapped: map[uint64]bool{}}, maxMappings
+	w, remaining := Writers{Mapped: map[uint64]bool{}}, maxMappings
 	for _, pid := range pids {
-		found, err := w.add(fmt.Sprint("/proc/", pid), &left)
+		found, err := w.addMappings(fmt.Sprint("/proc/", pid), &remaining)
 		if !found {
 			// No mappings are listed, so the process's main thread has exited. Its other threads may still run, so read
 			// the mappings from one of them.
 			threads, _ := os.ReadDir(fmt.Sprint("/proc/", pid, "/task"))
-			for ; len(threads) > 0 && !found && isHarmless(err); threads = threads[1:] {
-				found, err = w.add("/proc/"+threads[0].Name(), &left)
+			for ; len(threads) > 0 && !found && isNilOrGone(err); threads = threads[1:] {
+				found, err = w.addMappings("/proc/"+threads[0].Name(), &remaining)
 			}
 		}
-		if !isHarmless(err) || ctx.Err() != nil {
+		if !isNilOrGone(err) || ctx.Err() != nil {
 			return Writers{Unknown: true}
 		}
 	}
 	return w
 }
 
-// isHarmless reports whether an error is nil, or only says that a process or a mapping is gone.
-func isHarmless(err error) bool {
+// isNilOrGone reports whether an error is nil, or only says that a process or a mapping is gone.
+func isNilOrGone(err error) bool {
 	return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// add records the files that one thread can write through shared memory mappings. dir is the thread's directory in
-// /proc. *left is the number of shared mappings that may still be inspected, and add decrements it for each one. found
-// is true if the thread has any mapping, shared or not.
-func (w *Writers) add(dir string, left *int) (found bool, err error) {
+// addMappings adds to w the files that one thread can write through shared memory mappings. dir is the thread's
+// directory in /proc. found is true if the thread has any mapping, shared or not.
+//
+// addMappings decrements *remaining for each shared mapping that it inspects, and fails if the value drops below 0.
+func (w *Writers) addMappings(dir string, remaining *int) (found bool, err error) {
 	f, err := os.Open(dir + "/maps")
 	if err != nil {
 		return false, err
@@ -82,8 +83,8 @@ func (w *Writers) add(dir string, left *int) (found bool, err error) {
 		if !shared || isSharedMemory(lines.Bytes()) {
 			continue
 		}
-		*left--
-		if *left < 0 {
+		*remaining--
+		if *remaining < 0 {
 			return true, errors.New("there are too many mappings")
 		}
 		if bytes.Contains(lines.Bytes(), []byte("[aio]")) || bytes.Contains(lines.Bytes(), []byte("[io_uring]")) {
@@ -98,7 +99,7 @@ func (w *Writers) add(dir string, left *int) (found bool, err error) {
 			err = unix.Stat(dir+"/map_files/"+name, &file)
 			w.Mapped[file.Ino] = true
 		}
-		if !isHarmless(err) {
+		if !isNilOrGone(err) {
 			return true, err
 		}
 	}
@@ -121,8 +122,7 @@ var memoryDevice = sync.OnceValue(func() string {
 })
 
 // isSharedMemory reports whether a line of /proc/PID/maps describes anonymous shared memory, which belongs to no file.
-// Writers.add skips such mappings to save time. The container is frozen while its mappings are inspected, and a
-// container in gVisor has thousands of anonymous ones.
+// Skipping such mappings shortens the freeze of a container in gVisor, which has thousands of them.
 func isSharedMemory(line []byte) bool {
 	const device = 3
 	fields := bytes.Fields(line)
