@@ -10,21 +10,19 @@ import (
 // maxBases limits how many images Bases remembers for each owner.
 const maxBases = 256
 
-// Bases avoids downloading layers that Docker Engine already has. When a container's files are saved as a new image,
-// the new image includes the layers of the container's original image, its base. Bases remembers these base images for
-// each owner. If the owner later runs the new image on this node, the agent reuses the base's layers from Docker
-// Engine.
+// Bases remembers, for each owner, the base images of saved containers. A container's base is the image that it was
+// started from. Saving the container creates a new image that includes the layers of the base. If the owner later runs
+// the new image on this node, the agent reuses those layers from Docker Engine instead of downloading them.
 //
 // The zero value is ready to use, and the methods are safe for concurrent use.
 type Bases struct {
 	mu sync.Mutex
-	// byOwner holds the images of each owner. An image moves to the end of its list each time that Note records it.
+	// byOwner holds the base images of each owner. An image moves to the end of its list whenever it is passed to Note.
 	byOwner map[string][]runtime.Origin
 }
 
-// Note is called when a container's files are saved as a new image. It remembers the image from which the container was
-// started, so that the new image can later reuse those layers on this node. Note does nothing if Docker Engine does not
-// have the image, or if the agent cannot read the image's layers separately.
+// Note remembers the image from which a container was started. Call it when the container's files are saved. Note does
+// nothing if Docker Engine does not have the image, or if the agent cannot read the image's layers separately.
 func (b *Bases) Note(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return

@@ -23,7 +23,7 @@ const nameLength = 10
 
 func isName(name string) bool { return len(name) == nameLength && !strings.ContainsAny(name, "./:,") }
 
-var errOvertaken = errors.New("another owner has got the layer from the same repository meanwhile")
+var errAlreadyUnpacked = errors.New("another owner has got the layer from the same repository meanwhile")
 
 // Wanted is a layer that an image needs.
 type Wanted struct {
@@ -49,23 +49,22 @@ func (s *Store) Begin(owner, repository string) *Draft {
 	return &Draft{store: s, owner: owner, repository: repository, held: map[string]*layer{}}
 }
 
-// ownKeys returns keys under which the layer w can be found in the map Store.byKey. One key combines the image's owner
-// with the layer's digest. A layer from the object store has a second key, made from its id there (w.Blob).
-//
-// allKeys adds a key for the image's registry repository. Through that key, every owner who has access to the
-// repository can reuse the layer.
-func (d *Draft) ownKeys(w Wanted) []string {
+// ownerAndBlobKeys returns keys for the layer w in Store.byKey. One key combines the image's owner with the layer's
+// digest. A layer from the object store has a second key, made from its blob id.
+func (d *Draft) ownerAndBlobKeys(w Wanted) []string {
 	if w.Blob != "" {
 		return []string{blobPrefix + w.Blob, ownerKey(d.owner, w.Content)}
 	}
 	return []string{ownerKey(d.owner, w.Content)}
 }
 
+// allKeys returns ownerAndBlobKeys, plus a key for the image's registry repository if there is one. That key lets every
+// owner with access to the repository reuse the layer.
 func (d *Draft) allKeys(w Wanted) []string {
 	if d.repository != "" {
-		return append(d.ownKeys(w), repositoryKey(d.repository, w.Content))
+		return append(d.ownerAndBlobKeys(w), repositoryKey(d.repository, w.Content))
 	}
-	return d.ownKeys(w)
+	return d.ownerAndBlobKeys(w)
 }
 
 // Take looks for the layer w among the layers that are already unpacked on this node. If it finds one that the image's
@@ -82,11 +81,10 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			// Don't add the key for the registry repository, which allKeys would include. With that key, every owner
-			// who has access to the repository could reuse the layer. That is safe only if the repository really has
-			// the layer, and only a download proves it. The image's manifest is no proof, because it can name any
-			// digest.
-			s.addKeysLocked(l, d.ownKeys(w)...)
+			// Don't add the repository's key, which would let every owner with access to the repository reuse the
+			// layer. Only a download proves that the repository really has the layer. The image's manifest is no proof,
+			// because it can name any digest.
+			s.addKeysLocked(l, d.ownerAndBlobKeys(w)...)
 		}
 	}
 	return d.held[w.Content] != nil
@@ -99,11 +97,11 @@ func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget
 	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
 		result, err := unpack.Layer(ctx, dir, from, budget)
 		if err == nil && d.Take(w) {
-			err = errOvertaken
+			err = errAlreadyUnpacked
 		}
 		return result, err
 	})
-	if err == errOvertaken {
+	if err == errAlreadyUnpacked {
 		return nil
 	}
 	return err
@@ -132,32 +130,31 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 		s.layers[name] = l
 		d.held[content] = l
 		s.publishLocked(l)
-		wait.Notify(s.written)
+		wait.Notify(s.needsFlush)
 	}
 	s.mu.Unlock()
 	if err != nil {
-		// If the deletion fails, it is retried later, because Store.List marks the leftover layer for removal.
+		// If the deletion fails, Store.List reports the leftover layer as useless, and a later cleanup removes it.
 		_ = s.delete(l)
 	}
 	return err
 }
 
-// Commit completes the image, and saves its description r on disk. It fills in r's fields ID, Owner, Repository and
-// Top. If a layer in r.Layers has no Dir, Commit uses the directory of the matching layer that Take or Unpack has
-// added.
+// Commit completes the image and writes its record r to disk. It fills in r.ID, r.Owner, r.Repository and r.Top. For
+// each layer in r.Layers without a Dir, it fills in the directory that Take or Unpack has added for that content.
 func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
 	r.ID = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text())))
 	r.Owner = d.owner
 	r.Repository = d.repository
 	r.Layers = slices.Clone(r.Layers)
-	var below []level
+	var below []layerDir
 	s.mu.Lock()
 	for i, part := range r.Layers {
-		at := level{dir: part.Dir}
+		at := layerDir{dir: part.Dir}
 		if part.Dir == "" {
 			l := d.held[part.Content]
-			at = level{dir: l.dir, inherits: l.Implies && s.inherits}
+			at = layerDir{dir: l.dir, inherits: l.Implies && s.inherits}
 			r.Layers[i].Dir = filepath.Base(l.dir)
 		}
 		below = slices.Insert(below, 0, at)
@@ -177,7 +174,7 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	if err := writeJSON(top+imageSuffix, r); err != nil {
 		return Image{}, err
 	}
-	s.addImageLocked(&image{Image: r.Image, file: top + imageSuffix, used: time.Now()})
+	s.addImageLocked(&image{Image: r.Image, file: top + imageSuffix, lastUsed: time.Now()})
 	return r.Image, nil
 }
 
@@ -189,7 +186,7 @@ func (d *Draft) Close() {
 	defer d.store.mu.Unlock()
 	for _, l := range d.held {
 		l.users--
-		l.used = time.Now()
+		l.lastUsed = time.Now()
 	}
 	clear(d.held)
 }

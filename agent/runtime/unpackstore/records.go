@@ -25,11 +25,11 @@ const (
 	layerSuffix, imageSuffix = ".layer", ".image"
 	bootIDFile               = "/proc/sys/kernel/random/boot_id"
 
-	// flushAfter is the delay before new layers are flushed to the disk. The delay lets the task that needs the new
+	// flushDelay is the delay before new layers are flushed to the disk. The delay lets the task that needs the new
 	// image start first, and lets many layers share one flush.
-	flushAfter = 10 * time.Second
-	// lastFlushWithin limits how long a stopping agent waits for new layers to be flushed to the disk.
-	lastFlushWithin = 3 * time.Second
+	flushDelay = 10 * time.Second
+	// finalFlushTimeout limits how long a stopping agent waits for new layers to be flushed to the disk.
+	finalFlushTimeout = 3 * time.Second
 )
 
 var errDamaged = errors.New("the record is damaged")
@@ -56,15 +56,15 @@ type Settings struct {
 // ReadRecord reads the record of an image.
 func ReadRecord(path string) (r Record, err error) {
 	err = readJSON(path, &r)
-	if err == nil && slices.ContainsFunc(r.ownDirs(), func(name string) bool { return !isName(name) }) {
+	if err == nil && slices.ContainsFunc(r.storeDirs(), func(name string) bool { return !isName(name) }) {
 		err = errDamaged
 	}
 	return r, err
 }
 
-// ownDirs returns the names of the image's directories inside the Store. It leaves out layers that the image reuses
-// from Docker's storage, which have absolute paths.
-func (i *Image) ownDirs() (names []string) {
+// storeDirs returns the names of the image's directories inside the Store. It omits the layers that are reused from
+// Docker Engine, which have absolute paths.
+func (i *Image) storeDirs() (names []string) {
 	for _, l := range i.Layers {
 		if !filepath.IsAbs(l.Dir) {
 			names = append(names, l.Dir)
@@ -137,7 +137,7 @@ func (s *Store) Open(dir string, inherits bool) error {
 			return err
 		}
 	}
-	wait.Notify(s.written)
+	wait.Notify(s.needsFlush)
 	wait.Notify(s.opened)
 	return nil
 }
@@ -168,8 +168,8 @@ func (s *Store) loadLocked(entry string) (err error) {
 	case suffix == layerSuffix:
 		l := s.layerLocked(name)
 		err = readJSON(path, l)
-		// Use the layer only if it was flushed to the disk (Boot is empty), or if it was written since the last reboot.
-		// Otherwise a power cut may have destroyed any part of it.
+		// An unflushed layer from an earlier boot is not used, because a power cut may have destroyed any part of it.
+		// Boot is empty once the layer has been flushed.
 		if err == nil && (l.Boot == "" || l.Boot == s.boot) {
 			s.publishLocked(l)
 		}
@@ -178,7 +178,7 @@ func (s *Store) loadLocked(entry string) (err error) {
 		info, statErr := os.Stat(path)
 		r, err = ReadRecord(path)
 		if err == nil && statErr == nil {
-			s.addImageLocked(&image{Image: r.Image, file: path, used: info.ModTime()})
+			s.addImageLocked(&image{Image: r.Image, file: path, lastUsed: info.ModTime()})
 		}
 	}
 	if isDamage(err) {
@@ -199,17 +199,17 @@ func (s *Store) layerLocked(name string) *layer {
 }
 
 func (s *Store) publishLocked(l *layer) {
-	l.usable, l.used = true, time.Now()
+	l.usable, l.lastUsed = true, time.Now()
 	for _, key := range l.Keys {
 		s.byKey[key] = l
 	}
 }
 
 func (s *Store) addImageLocked(i *image) {
-	for _, name := range i.ownDirs() {
+	for _, name := range i.storeDirs() {
 		l := s.layerLocked(name)
 		l.users++
-		i.own = append(i.own, l)
+		i.storeLayers = append(i.storeLayers, l)
 	}
 	i.refs = []string{i.Ref}
 	s.images[i.ID] = i
@@ -219,10 +219,10 @@ func (s *Store) addImageLocked(i *image) {
 // Run flushes new layers to the disk until ctx ends, so that the layers survive a reboot. Tasks start without waiting
 // for the flush. This is safe because a crash that loses unflushed data also ends the containers that use it.
 func (s *Store) Run(ctx context.Context) {
-	for wait.Signal(ctx, s.written) == nil && wait.Sleep(ctx, flushAfter) == nil {
+	for wait.Signal(ctx, s.needsFlush) == nil && wait.Sleep(ctx, flushDelay) == nil {
 		s.flush(ctx)
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlushWithin)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalFlushTimeout)
 	defer cancel()
 	s.flush(last)
 }
@@ -258,8 +258,8 @@ func (s *Store) flush(ctx context.Context) {
 
 // syncFileSystem flushes the file system that contains dir. It stops waiting for the flush when ctx ends.
 //
-// The flush runs in a child process, because no signal can interrupt syncfs(2). If the agent made the call itself and
-// was killed, it could not exit and restart until the flush had finished. The leases of its tasks could expire in the
+// The flush runs in a child process, because no signal can interrupt syncfs(2). An agent that was killed during its own
+// syncfs call could not exit and restart until the flush had finished. The leases of its tasks could expire in the
 // meantime.
 func syncFileSystem(ctx context.Context, dir string) error {
 	child := exec.Command("sync", "-f", dir)

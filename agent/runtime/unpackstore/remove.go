@@ -39,8 +39,8 @@ func (s *Store) List() (all []Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.images {
-		item := Item{Image: i.Image, Used: i.used, Refs: i.refs, Useless: !i.usable()}
-		for _, l := range i.own {
+		item := Item{Image: i.Image, Used: i.lastUsed, Refs: i.refs, Useless: !i.usable()}
+		for _, l := range i.storeLayers {
 			item.Parts = append(item.Parts, Part{l.dir, l.Bytes})
 		}
 		all = append(all, item)
@@ -49,7 +49,7 @@ func (s *Store) List() (all []Item) {
 		if l.users == 0 {
 			all = append(all, Item{
 				Image:   Image{ID: name, Owner: l.Owner},
-				Used:    l.used,
+				Used:    l.lastUsed,
 				Parts:   []Part{{l.dir, l.Bytes}},
 				Useless: !l.usable || len(l.Keys) == 0,
 			})
@@ -63,7 +63,7 @@ func (s *Store) Touch(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := s.images[id]; i != nil {
-		i.used = time.Now()
+		i.lastUsed = time.Now()
 	}
 }
 
@@ -79,8 +79,8 @@ func (s *Store) Blobs() (ids []string) {
 	return ids
 }
 
-// EachOwned calls do(owner, content) for each pair of a layer and an owner who is allowed to use that layer without
-// downloading it again. The second argument is the digest of the layer's content.
+// EachOwned calls do for each layer, once for every owner who may use the layer without downloading it again. content
+// is the digest of the layer's content.
 func (s *Store) EachOwned(do func(owner, content string)) {
 	s.mu.Lock()
 	keys := slices.Collect(maps.Keys(s.byKey))
@@ -93,33 +93,33 @@ func (s *Store) EachOwned(do func(owner, content string)) {
 	}
 }
 
-// ForgetBlob records that the object store no longer has the blob (the archive of a layer) with the given id. If a
-// layer was unpacked from that blob, it is marked for removal, with two exceptions. The layer stays if an image uses
-// it, even an image that is still being unpacked. It also stays if the object store has another blob with the same
-// content.
+// ForgetBlob tells the Store that a blob (the archive of a layer) has been deleted from the object store. The layer
+// that was unpacked from the blob is marked for removal, except in two cases:
+//   - An image uses the layer, even an image that is still being unpacked.
+//   - The Store knows another blob with the same content.
 func (s *Store) ForgetBlob(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := s.byKey[blobPrefix+id]; l != nil {
 		s.dropKeysLocked(l, func(key string) bool { return key == blobPrefix+id })
-		if l.users == 0 && !l.isStored() {
+		if l.users == 0 && !l.hasBlob() {
 			s.retireLocked(l)
 		}
 	}
 }
 
-func (l *layer) isStored() bool {
+func (l *layer) hasBlob() bool {
 	return slices.ContainsFunc(l.Keys, func(key string) bool { return strings.HasPrefix(key, blobPrefix) })
 }
 
-// Remove removes an image, or a single layer that belongs to no image. The layers of an image are removed with it,
-// unless something else uses them. If keepStored is set, layers that still exist in the object store are kept too, and
+// Remove removes an image, or a single layer that belongs to no image. An image's layers are removed with it, unless
+// another image uses them. If keepWithBlob is set, the layers that still have a blob in the object store are kept too.
 // List then reports them as separate items.
 //
 // Remove returns runtime.ErrImageInUse for an image that a container uses. It returns the same error for a layer that
 // an image uses, even if that image is still being unpacked.
-func (s *Store) Remove(id string, keepStored bool) error {
-	unused, err := s.detach(id, keepStored)
+func (s *Store) Remove(id string, keepWithBlob bool) error {
+	unused, err := s.detach(id, keepWithBlob)
 	for _, l := range unused {
 		err = errors.Join(err, s.delete(l))
 	}
@@ -127,7 +127,7 @@ func (s *Store) Remove(id string, keepStored bool) error {
 }
 
 // detach unregisters an image or a layer from the Store. It returns the layers whose files the caller must delete.
-func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
+func (s *Store) detach(id string, keepWithBlob bool) (unused []*layer, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := s.layers[id]; l != nil && l.users > 0 {
@@ -148,10 +148,10 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 		if len(s.byName[i.Name]) == 0 {
 			delete(s.byName, i.Name)
 		}
-		for _, l := range i.own {
+		for _, l := range i.storeLayers {
 			l.users--
-			l.used = i.used
-			keep := keepStored && l.usable && l.isStored()
+			l.lastUsed = i.lastUsed
+			keep := keepWithBlob && l.usable && l.hasBlob()
 			if l.users == 0 && !keep {
 				unused = append(unused, l)
 			}
@@ -168,8 +168,8 @@ func (s *Store) detach(id string, keepStored bool) (unused []*layer, _ error) {
 // s.layers as unusable, so that a later cleanup tries again.
 func (s *Store) delete(l *layer) error {
 	err := os.RemoveAll(l.dir + layerSuffix)
-	// The file that was just removed is the record that marks the layer as complete. Flush its removal to the disk
-	// before deleting the layer's files. Otherwise a power cut could bring back the record without the files.
+	// The record, which was just removed, marks the layer as complete. Flush its removal to the disk before deleting
+	// the layer's files. Otherwise a power cut could bring back the record without the files.
 	if err == nil && l.Boot == "" && exists(l.dir) {
 		err = atomicfile.SyncDir(filepath.Dir(l.dir))
 	}

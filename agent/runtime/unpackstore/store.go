@@ -6,10 +6,13 @@
 // file NAME.image. Each container has a hard link to the record of its image. The file's link count therefore shows
 // whether the image is in use, even after a restart of the agent.
 //
-// A layer can be looked up only by its keys. A key names a blob in the object store that contains the layer, or
-// combines the layer's digest with an owner or a registry repository that is known to have the layer. Two identical
-// layers are stored twice unless they have a key in common. If identical layers were always shared, one owner could
-// tell from download times or inode numbers which layers another owner has.
+// A layer can be looked up only by its keys. There are three kinds of key:
+//   - The id of a blob in the object store that contains the layer.
+//   - The layer's digest together with an owner who is known to have the layer.
+//   - The layer's digest together with a registry repository that is known to have the layer.
+//
+// Two identical layers are stored twice unless they have a key in common. If identical layers were always shared, one
+// owner could tell from download times or inode numbers which layers another owner has.
 package unpackstore
 
 import (
@@ -33,17 +36,17 @@ type Store struct {
 	Bases Bases
 
 	log *slog.Logger
-	// written tells Run that there are new layers to flush to the disk. The channel has a buffer of one.
-	written chan struct{}
+	// needsFlush tells Run that there are new layers to flush to the disk. The channel has a buffer of one.
+	needsFlush chan struct{}
 	// opened signals that Open has loaded the Store's directory. The channel has a buffer of one.
 	opened chan struct{}
 
 	mu   sync.Mutex
 	dir  string
 	boot string
-	// The tar archive of a layer may contain a file such as a/b without an entry for the directory a. If the field
-	// inherits is true, that directory keeps the uid, gid and permissions that it has in lower layers. Otherwise it
-	// belongs to root.
+	// inherits applies when a layer's tar archive has a file such as a/b, but no entry for the directory a. If inherits
+	// is true, the directory keeps the uid, gid and permissions that it has in lower layers. Otherwise it belongs to
+	// root.
 	inherits bool
 	layers   map[string]*layer // This map is indexed by the name of the layer's directory.
 	byKey    map[string]*layer
@@ -65,8 +68,8 @@ type layer struct {
 	// usable is true if the layer is complete and undamaged, so that new containers may use it.
 	usable bool
 	// users is the number of images that use the layer, including images that are still being downloaded or unpacked.
-	users int
-	used  time.Time
+	users    int
+	lastUsed time.Time
 }
 
 // Image describes an image of a Store.
@@ -96,19 +99,19 @@ type Image struct {
 type image struct {
 	Image
 	file string
-	// own lists the image's layers that the Store holds itself, including Image.Top. It omits the layers that are
+	// storeLayers lists the image's layers that are in the Store, including Image.Top. It omits the layers that are
 	// reused from Docker Engine.
-	own []*layer
+	storeLayers []*layer
 	// refs lists the image references with which tasks have most recently asked for the image.
 	refs []string
-	// usedOnDisk is the image's time of last use as it is stored on disk, in the modification time of the image's file.
-	// It can lag behind the field used.
-	usedOnDisk time.Time
-	used       time.Time
+	// lastUsedOnDisk is the value of lastUsed that Find last wrote to the disk, as the modification time of file. It
+	// can lag behind lastUsed.
+	lastUsedOnDisk time.Time
+	lastUsed       time.Time
 }
 
 func (i *image) usable() bool {
-	return !slices.ContainsFunc(i.own, func(l *layer) bool { return !l.usable })
+	return !slices.ContainsFunc(i.storeLayers, func(l *layer) bool { return !l.usable })
 }
 
 // maxRefs limits how many references are remembered for one image.
@@ -123,23 +126,23 @@ func repositoryKey(repository, content string) string {
 
 // New returns an empty Store. It does not access the disk.
 func New(log *slog.Logger) *Store {
-	return &Store{log: log, written: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
+	return &Store{log: log, needsFlush: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image with the given name, provided that the owner may use all of its layers. ref is the image
-// reference that the task asked for. Find records ref and the time of this use. The caller must have checked that the
+// Find returns an image with the given name, provided that the owner may use all of its layers. It marks the image as
+// just used, and remembers ref, the image reference that the task asked for. The caller must have checked that the
 // owner has access to the named image.
 func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.byName[name] {
 		if s.checkLocked(i) && (i.Owner == owner || s.shareLocked(i, owner)) {
-			i.used = time.Now()
-			if i.used.Sub(i.usedOnDisk) > time.Minute {
-				i.usedOnDisk = i.used
+			i.lastUsed = time.Now()
+			if i.lastUsed.Sub(i.lastUsedOnDisk) > time.Minute {
+				i.lastUsedOnDisk = i.lastUsed
 				// An error is harmless. The file's time only decides in which order images are removed after a restart
 				// of the agent.
-				_ = os.Chtimes(i.file, i.used, i.used)
+				_ = os.Chtimes(i.file, i.lastUsed, i.lastUsed)
 			}
 			if !slices.Contains(i.refs, ref) {
 				i.refs = slices.Concat(i.refs[max(0, len(i.refs)+1-maxRefs):], []string{ref})
@@ -153,7 +156,7 @@ func (s *Store) Find(name, owner, ref string) (Image, bool) {
 // checkLocked reports whether an image is still usable. It first marks each layer whose files are missing as unusable.
 // Files can be missing because an operator may have deleted directories to free disk space.
 func (s *Store) checkLocked(i *image) bool {
-	for _, l := range i.own {
+	for _, l := range i.storeLayers {
 		if !l.usable {
 			continue
 		}
@@ -167,9 +170,11 @@ func (s *Store) checkLocked(i *image) bool {
 
 func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOENT }
 
-// shareLocked tries to let owner use an image that another owner has downloaded, and reports whether it succeeded. Each
-// layer must either have been downloaded from the image's repository, or be one that owner already has. Any other layer
-// came from the other owner's earlier images. Its files may be private, so access to the repository is not enough.
+// shareLocked lets owner use an image that another owner has downloaded, and reports whether that is allowed. It is
+// allowed if each layer either was downloaded from the image's repository, or is already available to owner.
+//
+// Any other layer was reused from the other owner's earlier images. Its files may be private, so access to the
+// repository is not enough.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
@@ -202,13 +207,13 @@ func (s *Store) addKeysLocked(l *layer, keys ...string) {
 	}
 }
 
-// dropKeysLocked removes each of the layer's lookup keys for which chosen(key) is true.
-func (s *Store) dropKeysLocked(l *layer, chosen func(key string) bool) {
+// dropKeysLocked removes each of the layer's lookup keys for which drop(key) is true.
+func (s *Store) dropKeysLocked(l *layer, drop func(key string) bool) {
 	l.Keys = slices.DeleteFunc(l.Keys, func(key string) bool {
-		if chosen(key) && s.byKey[key] == l {
+		if drop(key) && s.byKey[key] == l {
 			delete(s.byKey, key)
 		}
-		return chosen(key)
+		return drop(key)
 	})
 }
 
@@ -232,8 +237,8 @@ func (s *Store) Retire(dirs ...string) {
 	}
 }
 
-// RetireBase takes the id of an image in Docker Engine. It stops new containers from using any image of the Store that
-// reuses layers of that image (see Image.Base).
+// RetireBase stops new containers from using the images that reuse layers of one image in Docker Engine. id is the id
+// of Docker Engine's image, as in Image.Base.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -44,9 +44,9 @@ func add(ctx context.Context, d *Draft, w Wanted, l layers.Layer) error {
 	return d.Unpack(ctx, w, unpack.Source{DiffID: l.Digest, Copy: func(_ context.Context, to io.Writer) error { return l.Write(to) }}, &unpack.Budget{Bytes: 1 << 30})
 }
 
-// get finds or builds an image for owner. Each character in the string letters stands for one layer of the image. get
-// checks that the layers in want, and no others, had to be downloaded.
-func (b bench) get(owner, repository, letters, want string) Image {
+// get finds or builds an image for owner. Each character of letters stands for one layer of the image. get checks that
+// exactly the layers in wantDownloads had to be downloaded.
+func (b bench) get(owner, repository, letters, wantDownloads string) Image {
 	b.t.Helper()
 	image, found := b.Find(repository+letters, owner, "")
 	got := ""
@@ -67,8 +67,8 @@ func (b bench) get(owner, repository, letters, want string) Image {
 		image, err = d.Commit(b.t.Context(), r)
 		b.check(err)
 	}
-	if got != want {
-		b.t.Errorf("%s has downloaded %q for %s%s, want %q", owner, got, repository, letters, want)
+	if got != wantDownloads {
+		b.t.Errorf("%s has downloaded %q for %s%s, want %q", owner, got, repository, letters, wantDownloads)
 	}
 	return image
 }
@@ -102,7 +102,7 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	// last argument of get lists the expected downloads.
 	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
-	// Carol also has access to the repository private/, so she may reuse the layers that alice downloaded from it.
+	// Carol also has access to the repository private/, so she may reuse the layers that Alice downloaded from it.
 	b.get("carol", "private/", "ab", "")
 	b.get("carol", "", "b", "")
 	b.get("dave", "private/", "ad", "d")
@@ -120,8 +120,8 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	// The argument true makes Remove keep the layers that the object store still has, because a newer version of the
-	// image may need them. So "a" stays. "c" goes, because ForgetBlob has reported it as gone from the object store.
+	// With keepWithBlob set, Remove keeps the layers that the object store still has, because a newer version of the
+	// image may need them. So "a" stays, and "c" is removed because its blob is gone.
 	b.tidy("a")
 	b.ForgetBlob("alicea")
 	b.tidy("")
@@ -144,9 +144,9 @@ func TestDamagedLayersAreReplacedBesideTheirContainers(t *testing.T) {
 	b.get("alice", "r/", "ab", "ab")
 }
 
-// smallDisk mounts a small ext4 file system. The returned function cut simulates a power cut: it discards all data that
+// smallDisk mounts a small ext4 file system. The function cutPower simulates a power cut: it discards all data that
 // has not reached the device, and mounts the file system again.
-func smallDisk(t *testing.T) (dir string, cut func()) {
+func smallDisk(t *testing.T) (dir string, cutPower func()) {
 	dir, file := open(t, t.TempDir()).dir, t.TempDir()+"/disk"
 	sh := func(script string) {
 		if said, err := exec.Command("sh", "-ec", script, "sh", file, dir).CombinedOutput(); err != nil {
@@ -159,7 +159,7 @@ func smallDisk(t *testing.T) (dir string, cut func()) {
 }
 
 func TestAPowerCutLeavesOnlyWholeLayersInUse(t *testing.T) {
-	dir, cut := smallDisk(t)
+	dir, cutPower := smallDisk(t)
 	b := open(t, dir+"/store")
 	b.boot = "an earlier boot"
 	b.get("alice", "r/", "a", "a")
@@ -169,7 +169,7 @@ func TestAPowerCutLeavesOnlyWholeLayersInUse(t *testing.T) {
 	// Flush the records of the layers and images, but not the layers' content. This is the worst case for a power cut:
 	// the new layer looks complete, but its content has not reached the disk.
 	b.check(exec.Command("sync", records...).Run())
-	cut()
+	cutPower()
 	b = open(t, b.dir)
 	for _, l := range b.get("alice", "r/", "ab", "b").Layers {
 		if content, err := os.ReadFile(filepath.Join(b.dir, l.Dir, l.Content)); string(content) != l.Content {

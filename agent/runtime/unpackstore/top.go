@@ -21,7 +21,7 @@ const topBytes = 32 << 10
 // writeTop fills the directory that is mounted above an image's layers. This directory hides whatever the image has at
 // the container's mount points, so that no symbolic link in the image can redirect a mount. Docker Engine does the same
 // (moby, daemon/initlayer). writeTop returns an estimate of the disk space that it has used.
-func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err error) {
+func writeTop(ctx context.Context, dir string, below mergedDir) (bytes int64, err error) {
 	const mode = 0o755
 	for _, name := range []string{"dev", "etc", "proc", "sys"} {
 		path := filepath.Join(dir, name)
@@ -33,35 +33,34 @@ func writeTop(ctx context.Context, dir string, below merged) (bytes int64, err e
 	}
 	etc := filepath.Join(dir, "etc")
 	err = cmp.Or(err, os.Symlink("/proc/mounts", filepath.Join(etc, "mtab")))
-	if theirs := below.child("etc"); len(theirs) > 0 {
-		err = cmp.Or(err, theirs.copyMetadata(etc))
+	if imageEtc := below.child("etc"); len(imageEtc) > 0 {
+		err = cmp.Or(err, imageEtc.copyMetadata(etc))
 	}
-	made, restoreErr := below.restoreImplied(ctx, dir)
-	return topBytes + made*tarfile.DiskBlock, cmp.Or(err, restoreErr)
+	created, restoreErr := below.restoreImplied(ctx, dir)
+	return topBytes + created*tarfile.DiskBlock, cmp.Or(err, restoreErr)
 }
 
-// level is a directory, such as /etc, as it exists in one layer of an image. Several layers can have a directory at the
-// same path, and overlayfs shows these as a single directory.
-type level struct {
+// layerDir is a directory, such as /etc, as it exists in one layer of an image.
+type layerDir struct {
 	dir string
-	// inherits is true if the layer has directories that should take their uid, gid and permissions from lower layers.
-	// These are the directories that had no entry of their own in the tar archive from which the layer was unpacked.
-	// They are marked with overlaymount.ImpliedMark.
+	// inherits is true if the layer has implied directories that should take their uid, gid and permissions from lower
+	// layers. An implied directory had no entry of its own in the layer's tar archive, and is marked with
+	// overlaymount.ImpliedMark.
 	inherits bool
 }
 
-// merged describes one directory of an image, such as /etc. It has an element for each layer that contains the
-// directory, the topmost layer first. overlayfs shows them as a single directory, with the uid, gid and permissions
+// mergedDir describes one directory of an image, such as /etc. It has an element for each layer that contains the
+// directory, the topmost layer first. overlayfs shows these as a single directory, with the uid, gid and permissions
 // from the topmost layer.
-type merged []level
+type mergedDir []layerDir
 
 // child returns the subdirectory with the given name from each layer that has it, the topmost layer first. The result
 // is empty if a container would not see such a subdirectory. child does not follow symbolic links.
-func (m merged) child(name string) (found merged) {
+func (m mergedDir) child(name string) (found mergedDir) {
 	for _, l := range m {
 		dirs, opaque := overlaymount.Subdirectory([]string{l.dir}, name, "trusted.overlay.")
 		if len(dirs) > 0 {
-			found = append(found, level{dirs[0], l.inherits})
+			found = append(found, layerDir{dirs[0], l.inherits})
 		}
 		if opaque {
 			break
@@ -70,21 +69,21 @@ func (m merged) child(name string) (found merged) {
 	return found
 }
 
-// listed picks the layer that determines the uid, gid and permissions of the image's directory m. That is the topmost
-// layer whose tar archive had an entry for the directory itself. A layer without such an entry has the directory only
-// to hold files. If no archive had an entry, listed picks the topmost layer.
-func (m merged) listed() level {
-	i := slices.IndexFunc(m, func(l level) bool {
+// metadataSource returns the element of m that determines the directory's uid, gid and permissions. That is the topmost
+// element that does not inherit them from a lower layer. If all elements inherit, metadataSource returns the topmost
+// one.
+func (m mergedDir) metadataSource() layerDir {
+	i := slices.IndexFunc(m, func(l layerDir) bool {
 		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
 	})
 	return m[max(0, i)]
 }
 
-// copyMetadata creates dir if it is missing. It gives dir the uid, gid, permissions and times that a container should
-// see on the image's directory m. They are taken from the layer that m.listed() returns.
-func (m merged) copyMetadata(dir string) error {
+// copyMetadata gives dir the uid, gid, permissions and times that a container should see on the image's directory m. It
+// creates dir if it is missing.
+func (m mergedDir) copyMetadata(dir string) error {
 	var st unix.Stat_t
-	if err := cmp.Or(unix.Lstat(m.listed().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
+	if err := cmp.Or(unix.Lstat(m.metadataSource().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
 		return err
 	}
 	return cmp.Or(
@@ -94,15 +93,16 @@ func (m merged) copyMetadata(dir string) error {
 	)
 }
 
-// restoreImplied corrects the uid, gid and permissions of the implied directories below the directory that m describes.
-// A directory is implied if a layer's tar archive has files in it but no entry for the directory itself. Such a
-// directory should keep the metadata that it has in a lower layer. restoreImplied therefore creates it again, with that
-// metadata, under the path top. That path is in an extra layer, which is mounted above the image's layers.
-// restoreImplied returns the number of directories that it has created.
+// restoreImplied corrects the uid, gid and permissions of the implied directories inside m, at any depth. It returns
+// the number of directories that it has created.
+//
+// A directory is implied if a layer's tar archive has files in it, but no entry for the directory itself. An implied
+// directory should keep the metadata that it has in a lower layer. So restoreImplied creates a directory with that
+// metadata in an extra layer, which is mounted above the image's layers. top is the path of m in the extra layer.
 //
 // The directories cannot be corrected in their own layer. Other images may share that layer but have different lower
 // layers, and so need different metadata.
-func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err error) {
+func (m mergedDir) restoreImplied(ctx context.Context, top string) (created int64, err error) {
 	seen := make(map[string]bool)
 	for _, l := range m[:max(0, len(m)-1)] {
 		if !l.inherits {
@@ -120,13 +120,13 @@ func (m merged) restoreImplied(ctx context.Context, top string) (made int64, err
 				return nil
 			}
 			seen[name] = true
-			below, err := child.restoreImplied(ctx, copied)
-			if err != nil || below == 0 && child.listed() == child[0] {
+			createdBelow, err := child.restoreImplied(ctx, copied)
+			if err != nil || createdBelow == 0 && child.metadataSource() == child[0] {
 				return err
 			}
-			made += below + 1
+			created += createdBelow + 1
 			return child.copyMetadata(copied)
 		}))
 	}
-	return made, err
+	return created, err
 }

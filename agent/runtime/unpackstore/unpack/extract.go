@@ -29,15 +29,16 @@ var errSetUp = errors.New("prepare the directory of a layer")
 // on the host. Root in a user namespace is not enough.
 func Possible() bool { return os.Geteuid() == 0 && !userns.RunningInUserNS() }
 
-// extraction unpacks one layer, which is a tar archive, into the root directory of the calling thread.
+// extraction unpacks the tar archive of one layer into "/". It runs on a thread for which chroot has made the layer's
+// directory the root.
 type extraction struct {
 	entries   *sparse.Reader
 	budget    *Budget
 	footprint tarfile.Footprint
 	result    Result
 	scattered scatteredFiles
-	// parent is the directory that contains the previous entry of the tar. Its path has no symbolic links.
-	parent string
+	// lastParent is the directory that contains the previous entry of the tar. Its path has no symbolic links.
+	lastParent string
 	// dirTimes collects the modification time of each directory in a temporary file, so that the times can be restored
 	// after unpacking.
 	dirTimes *gob.Encoder
@@ -128,7 +129,7 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 	case written > x.budget.Bytes:
 		return ErrTooLarge
 	case at == "/":
-		return nil // The entry is skipped. Its data was counted, because skipping it takes time.
+		return nil // The entry is skipped. Its data counts towards the budget, because reading past it takes time.
 	case strings.HasPrefix(path.Base(at), whiteoutPrefix):
 		return writeWhiteout(h, at)
 	}
@@ -139,8 +140,8 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 		return err
 	}
 	if x.result.Implies {
-		// A tar may list a directory after the files in it. In that case makeImplied has already created the directory
-		// and marked it as missing from the tar. The mark is now wrong, so remove it.
+		// A tar may list a directory after the files in it. makeImplied has then already created the directory and set
+		// ImpliedMark, which claims that the tar has no entry for it. Remove the wrong mark.
 		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark)
 	}
 	return x.dirTimes.Encode(dirTime{at, timespecOf(h.ModTime)})
@@ -149,15 +150,15 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 // makeParent creates the missing parent directories of an absolute path. It returns the path with the symbolic links
 // among those directories resolved.
 func (x *extraction) makeParent(name string) (resolved string, err error) {
-	if path.Dir(name) == x.parent {
+	if path.Dir(name) == x.lastParent {
 		return name, nil
 	}
 	resolved, err = resolveParent(name)
 	if err != nil {
 		return "", err
 	}
-	x.parent = path.Dir(resolved)
-	return resolved, x.makeImplied(x.parent)
+	x.lastParent = path.Dir(resolved)
+	return resolved, x.makeImplied(x.lastParent)
 }
 
 // resolveParent resolves the symbolic links in all but the last element of a path. Their targets need not exist.

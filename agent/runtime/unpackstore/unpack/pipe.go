@@ -39,9 +39,9 @@ func (p *pipeline) close() {
 // step runs the function write in a new goroutine, and returns a reader of that function's output. After the last byte,
 // the reader returns the function's error, or io.EOF if there was none.
 func (p *pipeline) step(write func(io.Writer) error) io.Reader {
-	out := &pipe{ctx: p.ctx, full: make(chan []byte, chunksAhead)}
+	out := &pipe{ctx: p.ctx, filled: make(chan []byte, chunksAhead)}
 	p.steps.Go(func() {
-		defer close(out.full)
+		defer close(out.filled)
 		out.end = cmp.Or(write(out), out.flush(), io.EOF)
 	})
 	return out
@@ -49,9 +49,9 @@ func (p *pipeline) step(write func(io.Writer) error) io.Reader {
 
 // pipe is like io.Pipe, but has a buffer.
 type pipe struct {
-	ctx  context.Context
-	full chan []byte
-	// end is the error that Read returns after the last chunk. It is set before the channel full is closed.
+	ctx    context.Context
+	filled chan []byte
+	// end is the error that Read returns after the last chunk. It is set before the channel filled is closed.
 	end error
 
 	// filling is the chunk that Write is appending to. Only the writing goroutine uses it.
@@ -81,7 +81,7 @@ func (p *pipe) flush() error {
 	if chunk == nil {
 		return nil
 	}
-	return wait.Send(p.ctx, p.full, chunk)
+	return wait.Send(p.ctx, p.filled, chunk)
 }
 
 func (p *pipe) Read(to []byte) (int, error) {
@@ -89,7 +89,7 @@ func (p *pipe) Read(to []byte) (int, error) {
 		if p.taken != nil {
 			chunks.Put((*[chunkSize]byte)(p.taken[:chunkSize]))
 		}
-		p.taken = <-p.full
+		p.taken = <-p.filled
 		if p.taken == nil {
 			return 0, p.end
 		}

@@ -4,8 +4,8 @@
 // A layer may be malicious. Its files are therefore written by a thread that is confined to the layer's directory with
 // chroot, so that no path or link can lead outside.
 //
-// The result equals that of Docker Engine, except that holes stay holes and that times before 1970 or after 2262 are
-// kept.
+// The unpacked files are the same as with Docker Engine, with two exceptions. The holes of sparse files are not filled,
+// and file times before 1970 or after 2262 are kept.
 package unpack
 
 import (
@@ -27,9 +27,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A zstd decoder keeps its most recent output, called the window, in memory. usualWindow is the largest window in bytes
-// that image builders use. maxWindow is the largest window that the zstd command accepts by default.
-const usualWindow, maxWindow = 16 << 20, 128 << 20
+// A zstd decoder keeps its most recent output, called the window, in memory. usualZstdWindow is the largest window in
+// bytes that image builders use. maxWindow is the largest window that the zstd command accepts by default.
+const usualZstdWindow, maxWindow = 16 << 20, 128 << 20
 
 // gzipMagic is how each member of a gzip stream begins.
 const gzipMagic = "\x1f\x8b\x08"
@@ -50,7 +50,7 @@ var (
 // Source provides a layer as a tar, which may be compressed with gzip, zstd, bzip2 or xz.
 type Source struct {
 	// Copy writes the layer to the given writer. It must return when ctx ends. It must also limit how much it writes,
-	// because a faulty layer is read to its end to compare Digest.
+	// because even a faulty layer is read to its end, in order to check Digest.
 	Copy func(ctx context.Context, to io.Writer) error
 	// Digest is the SHA-256 of the bytes that Copy writes. DiffID is the SHA-256 of the uncompressed tar. Either digest
 	// is enough to verify the layer, so one of the two may be empty. Digest is cheaper to check.
@@ -64,7 +64,7 @@ type Budget struct {
 	Bytes int64
 
 	written, read atomic.Int64
-	// largeWindow is held while a layer is decompressed with xz, or with a zstd window above usualWindow. To limit
+	// largeWindow is held while a layer is decompressed with xz, or with a zstd window above usualZstdWindow. To limit
 	// memory use, only one such layer of the image is decompressed at a time.
 	largeWindow sync.Mutex
 }
@@ -73,14 +73,15 @@ type Budget struct {
 type Result struct {
 	// Bytes is an estimate of the disk space that the layer takes.
 	Bytes int64 `json:"bytes"`
-	// Implies is true if the layer may contain implied directories. The layer's tar archive has no entry for such a
-	// directory, but has files inside it, so it had to be created. It is marked with overlaymount.ImpliedMark.
+	// Implies is true if the layer may contain implied directories. A directory is implied if the tar archive has files
+	// inside it, but no entry for the directory itself. Each one is marked with overlaymount.ImpliedMark.
 	Implies bool `json:"implies,omitempty"`
 }
 
-// Layer unpacks a layer into an empty directory. After an error, the directory must not be used. The error either wraps
-// ErrInvalid or ErrTooLarge, or it comes from Source.Copy, from ctx or from the disk. In addition to ErrInvalid, it
-// wraps ErrWrongBytes if the download does not match Source.Digest.
+// Layer unpacks a layer into an empty directory. After an error, the directory must not be used. The errors are:
+//   - ErrInvalid for a faulty layer. The error also wraps ErrWrongBytes if the download does not match Source.Digest.
+//   - ErrTooLarge if the budget is exceeded.
+//   - An error from Source.Copy, from ctx or from the node, such as a full disk.
 func Layer(ctx context.Context, dir string, from Source, budget *Budget) (Result, error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -104,19 +105,19 @@ func Verify(ctx context.Context, from Source, to io.Writer, budget *Budget) erro
 	defer stop(nil)
 	copying := from
 	copying.Copy = func(ctx context.Context, checks io.Writer) error {
-		return from.Copy(ctx, io.MultiWriter(stopOnError{to, stop}, checks))
+		return from.Copy(ctx, io.MultiWriter(cancelingWriter{to, stop}, checks))
 	}
 	return readLayer(ctx, copying, budget, func(io.Reader) error { return nil })
 }
 
-// The type stopOnError is a writer that calls stop with the error of a failed write. That keeps the error intact,
-// however Source.Copy wraps it.
-type stopOnError struct {
+// cancelingWriter cancels a context when a write fails, with the write's error as the cause. Verify can thus return the
+// original error, even if Source.Copy wraps it.
+type cancelingWriter struct {
 	to   io.Writer
 	stop context.CancelCauseFunc
 }
 
-func (s stopOnError) Write(p []byte) (int, error) {
+func (s cancelingWriter) Write(p []byte) (int, error) {
 	n, err := s.to.Write(p)
 	if err != nil {
 		s.stop(err)
@@ -124,9 +125,10 @@ func (s stopOnError) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// readLayer downloads, decompresses and verifies a layer, and passes its tar to the function use. If ctx has ended, it
-// returns the cause of that. Otherwise an error of the function use counts as a fault of the layer.
-func readLayer(ctx context.Context, from Source, budget *Budget, use func(plain io.Reader) error) error {
+// readLayer downloads, decompresses and verifies a layer, and passes its tar to consume. If ctx has ended, readLayer
+// returns context.Cause(ctx). Otherwise it reports an error from consume as ErrInvalid, except for ErrTooLarge and
+// errNoXz.
+func readLayer(ctx context.Context, from Source, budget *Budget, consume func(plain io.Reader) error) error {
 	// The download has its own pipeline, because it may have to continue after the later steps have failed.
 	download := newPipeline(ctx)
 	downloaded := download.step(func(to io.Writer) error {
@@ -136,13 +138,15 @@ func readLayer(ctx context.Context, from Source, budget *Budget, use func(plain 
 		}
 		return err
 	})
-	packed := download.checked(downloaded, from.Digest, ErrWrongBytes)
+	packed := download.checkDigest(downloaded, from.Digest, ErrWrongBytes)
 	defer download.close()
 
 	decoding := newPipeline(download.ctx)
-	decompressed := decoding.step(func(to io.Writer) error { return decompress(budgeted{to, budget}, packed, budget) })
-	plain := decoding.checked(decompressed, from.DiffID, errWrongContent)
-	err := use(plain)
+	decompressed := decoding.step(func(to io.Writer) error {
+		return decompress(budgetWriter{to, budget}, packed, budget)
+	})
+	plain := decoding.checkDigest(decompressed, from.DiffID, errWrongContent)
+	err := consume(plain)
 	if err == nil {
 		// The rest of the stream must be read, because the digests are compared only at its end.
 		_, err = io.Copy(io.Discard, plain)
@@ -184,9 +188,9 @@ func isNodesFault(err error, dir string) bool {
 	return errors.Is(err, errSetUp)
 }
 
-// checked returns a reader that passes on the content of the given reader. At the end of the content, the new reader
-// returns the error mismatch unless the content has the given digest. An empty digest is not checked.
-func (p *pipeline) checked(from io.Reader, digest string, mismatch error) io.Reader {
+// checkDigest returns a reader with the same content as from. At the end of the content, that reader returns
+// errMismatch if the content does not have the given digest. An empty digest is not checked.
+func (p *pipeline) checkDigest(from io.Reader, digest string, errMismatch error) io.Reader {
 	if digest == "" {
 		return from
 	}
@@ -194,7 +198,7 @@ func (p *pipeline) checked(from io.Reader, digest string, mismatch error) io.Rea
 		sum := sha256.New()
 		_, err := io.Copy(io.MultiWriter(sum, to), from)
 		if err == nil && fmt.Sprintf("sha256:%x", sum.Sum(nil)) != digest {
-			return mismatch
+			return errMismatch
 		}
 		return err
 	})
@@ -210,7 +214,7 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 	frame := new(zstd.Header)
 	isZstd := frame.Decode(start) == nil
 	if isZstd {
-		window := uint64(usualWindow)
+		window := uint64(usualZstdWindow)
 		if frame.Skippable || cmp.Or(frame.WindowSize, frame.FrameContentSize) > window {
 			budget.largeWindow.Lock()
 			defer budget.largeWindow.Unlock()
@@ -226,9 +230,9 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 		if err := gunzip(to, from); err != nil {
 			return err
 		}
-		// Docker Engine decompresses with pigz where that is installed. pigz ignores what follows the gzip stream, such
-		// as the zeros with which some tools fill a block.
-		to = budgeted{io.Discard, budget}
+		// Discard whatever follows the gzip stream, such as the zeros with which some tools fill a block. Docker Engine
+		// ignores these bytes too if it decompresses with pigz, which it does where pigz is installed.
+		to = budgetWriter{io.Discard, budget}
 	} else if bytes.HasPrefix(start, []byte("BZh")) && bytes.Index(start, []byte("1AY&SY")) == 4 {
 		plain = bzip2.NewReader(from)
 	} else if bytes.HasPrefix(start, []byte("\xfd7zXZ\x00")) {
@@ -285,14 +289,14 @@ func gunzip(to io.Writer, from *bufio.Reader) error {
 	}
 }
 
-// The type budgeted is a writer that fails once the decompressed layers of an image together exceed Budget.Bytes. It
-// counts all bytes of the layers' tar archives, including headers and padding.
-type budgeted struct {
+// budgetWriter fails once the decompressed layers of an image together exceed Budget.Bytes. It counts all bytes of the
+// layers' tar archives, including headers and padding.
+type budgetWriter struct {
 	to     io.Writer
 	budget *Budget
 }
 
-func (b budgeted) Write(p []byte) (int, error) {
+func (b budgetWriter) Write(p []byte) (int, error) {
 	total := b.budget.read.Add(int64(len(p)))
 	if total > b.budget.Bytes {
 		return 0, ErrTooLarge
