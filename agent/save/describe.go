@@ -11,7 +11,7 @@ import (
 
 // Describe implements rpc.SavesServer.
 func (s *Server) Describe(ctx context.Context, q *ecsv1.SaveRequest) (base *ecsv1.SavedBase, err error) {
-	err = s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
+	err = s.serve(ctx, q, s.baseSlots, func(files runtime.Saver) error {
 		origin, err := files.Origin(ctx)
 		if err != nil {
 			return err

@@ -19,7 +19,7 @@ import (
 // Layer implements rpc.SavesServer.
 func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.LayerPiece]) error {
 	ctx := stream.Context()
-	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
+	return s.serve(ctx, q, s.baseSlots, func(files runtime.Saver) error {
 		origin, err := files.Origin(ctx)
 		if err != nil {
 			return err

@@ -29,25 +29,25 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The type files is a fake of both Attempts and runtime.Saver. Its value is a function that writes what a real Saver
-// would read from a container. The fake uses a task's ID as the name of the task's owner.
-type files func(context.Context, io.Writer) error
+// fakeSaver implements both Attempts and runtime.Saver. It is a function that writes the bytes that a real Saver would
+// read from a container. The fake uses a task's ID as the name of the task's owner.
+type fakeSaver func(context.Context, io.Writer) error
 
-func (f files) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
+func (f fakeSaver) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
 	return f, string(id.Task), nil
 }
-func (f files) Use(context.Context, task.AttemptID) (*use.Meter, error) {
+func (f fakeSaver) Use(context.Context, task.AttemptID) (*use.Meter, error) {
 	return new(use.Meter), nil
 }
-func (f files) Origin(context.Context) (runtime.Origin, error)      { return runtime.Origin{}, nil }
-func (f files) WriteBase(ctx context.Context, to io.Writer) error   { return f(ctx, to) }
-func (f files) Unchanged(context.Context, runtime.SaveRequest) bool { return false }
-func (f files) EndSaved(task.AttemptID)                             {}
-func (f files) Suspend(context.Context, io.Writer, runtime.SaveRequest, func(runtime.Changes) error, func()) error {
+func (f fakeSaver) Origin(context.Context) (runtime.Origin, error)      { return runtime.Origin{}, nil }
+func (f fakeSaver) WriteBase(ctx context.Context, to io.Writer) error   { return f(ctx, to) }
+func (f fakeSaver) Unchanged(context.Context, runtime.SaveRequest) bool { return false }
+func (f fakeSaver) EndSaved(task.AttemptID)                             {}
+func (f fakeSaver) Suspend(context.Context, io.Writer, runtime.SaveRequest, func(runtime.Changes) error, func()) error {
 	return runtime.ErrCannotSave
 }
 
-func (f files) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveRequest) (runtime.Changes, error) {
+func (f fakeSaver) WriteChanges(ctx context.Context, to io.Writer, q runtime.SaveRequest) (runtime.Changes, error) {
 	if q.Spool == nil || f(ctx, q.Spool) != nil {
 		return runtime.Changes{}, f(ctx, to)
 	}
@@ -81,9 +81,9 @@ func noise() []byte {
 	return content
 }
 
-// withSpare returns a disk manager for a fake disk with 2 GiB plus spare() bytes free. The manager keeps 2 GiB free for
-// tasks. That leaves spare() bytes for the temporary file that holds a container's files while they are being saved.
-func withSpare(t *testing.T, spare func() int64) *disk.Manager {
+// diskWithSpare returns a disk manager that can grant spare() bytes to a save's temporary file. Its fake disk has
+// another 2 GiB free, which the manager keeps for tasks.
+func diskWithSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }
 
@@ -91,7 +91,7 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	want := noise()
 	for spare, buffered := range map[int64]bool{1 << 30: true, 2 << 20: false, 1: false, -1: false} {
 		c, dir := &caller{ctx: t.Context()}, t.TempDir()
-		s := NewServer(files(func(_ context.Context, to io.Writer) error {
+		s := NewServer(fakeSaver(func(_ context.Context, to io.Writer) error {
 			for piece := range slices.Chunk(want, 100_000) {
 				if _, err := to.Write(piece); err != nil {
 					return err
@@ -101,7 +101,7 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 				t.Errorf("with %d bytes to spare, %d were sent during the pause", spare, c.got.Len())
 			}
 			return nil
-		}), dir, withSpare(t, func() int64 { return spare }))
+		}), dir, diskWithSpare(t, func() int64 { return spare }))
 		if err := c.changes(s, "a"); err != nil {
 			t.Fatal(err)
 		}
@@ -118,27 +118,28 @@ func TestTheDiskIsUsedOnlyIfItHasRoom(t *testing.T) {
 	}
 }
 
-// While a container is being saved, its files are copied to a temporary file. A huge file from fallocate must not take
-// its disk space a second time there.
+// A save copies the container's files to a temporary file. If a container has allocated a huge file of zeros with
+// fallocate, the copy must not take that disk space again.
 func TestZerosTakeNoRoomOnTheDisk(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 	want, dir := slices.Concat(zeros, zeros, noise()[:len(zeros)], zeros, zeros, zeros), t.TempDir()
-	err := withSpool(t.Context(), dir, withSpare(t, func() int64 { return 3 << 20 }), func(_ context.Context, s runtime.Spool) error {
-		for piece := range slices.Chunk(want, len(zeros)) {
-			if _, err := s.Write(piece); err != nil {
-				return err
+	err := withSpool(t.Context(), dir, diskWithSpare(t, func() int64 { return 3 << 20 }),
+		func(_ context.Context, s runtime.Spool) error {
+			for piece := range slices.Chunk(want, len(zeros)) {
+				if _, err := s.Write(piece); err != nil {
+					return err
+				}
 			}
-		}
-		got, err := io.ReadAll(io.NewSectionReader(s, 0, 1<<30))
-		if !bytes.Equal(got, want) {
-			t.Errorf("got %d other bytes", len(got))
-		}
-		var file unix.Stat_t
-		if err := unix.Stat(filesIn(dir)[0], &file); err != nil || file.Blocks*512 > 2<<20 {
-			t.Errorf("the file has %d blocks: %v", file.Blocks, err)
-		}
-		return err
-	})
+			got, err := io.ReadAll(io.NewSectionReader(s, 0, 1<<30))
+			if !bytes.Equal(got, want) {
+				t.Errorf("got %d other bytes", len(got))
+			}
+			var file unix.Stat_t
+			if err := unix.Stat(filesIn(dir)[0], &file); err != nil || file.Blocks*512 > 2<<20 {
+				t.Errorf("the file has %d blocks: %v", file.Blocks, err)
+			}
+			return err
+		})
 	if err != nil {
 		t.Error(err)
 	}
@@ -149,7 +150,7 @@ func TestTasksGetTheDiskBackFromASlowCaller(t *testing.T) {
 		var spare atomic.Int64
 		spare.Store(1 << 30)
 		write := func(_ context.Context, to io.Writer) error { _, err := to.Write(noise()); return err }
-		s := NewServer(files(write), t.TempDir(), withSpare(t, spare.Load))
+		s := NewServer(fakeSaver(write), t.TempDir(), diskWithSpare(t, spare.Load))
 		c := &caller{ctx: t.Context(), onData: func() {
 			spare.Store(-1)
 			time.Sleep(time.Second)
@@ -166,7 +167,8 @@ func TestTasksGetTheDiskBackFromASlowCaller(t *testing.T) {
 func TestErrorsHaveTheirCodes(t *testing.T) {
 	for cause, want := range map[error]codes.Code{runtime.ErrEnded: codes.NotFound, runtime.ErrCannotSave: codes.FailedPrecondition,
 		runtime.ErrTooLarge: codes.OutOfRange, runtime.ErrSaveLater: codes.ResourceExhausted, io.EOF: codes.Unavailable} {
-		s := NewServer(files(func(context.Context, io.Writer) error { return fmt.Errorf("%w: why", cause) }), t.TempDir(), nil)
+		s := NewServer(fakeSaver(func(context.Context, io.Writer) error { return fmt.Errorf("%w: why", cause) }),
+			t.TempDir(), nil)
 		c := &caller{ctx: t.Context()}
 		if err := c.changes(s, "a"); status.Code(err) != want || c.got.Len() > 0 {
 			t.Errorf("got %v after %d bytes, want %s", err, c.got.Len(), want)
@@ -178,9 +180,10 @@ func TestOneOwnerLeavesPlacesForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var begun atomic.Int64
 		finish := make(chan struct{})
-		s := NewServer(files(func(context.Context, io.Writer) error { begun.Add(1); <-finish; return nil }), t.TempDir(), nil)
+		s := NewServer(fakeSaver(func(context.Context, io.Writer) error { begun.Add(1); <-finish; return nil }),
+			t.TempDir(), nil)
 		var calls sync.WaitGroup
-		for _, owner := range append(slices.Repeat([]task.ID{"greedy"}, 2*places), "modest") {
+		for _, owner := range append(slices.Repeat([]task.ID{"greedy"}, 2*maxConcurrentCalls), "modest") {
 			calls.Go(func() {
 				if err := (&caller{ctx: t.Context()}).changes(s, owner); err != nil {
 					t.Error(err)
@@ -188,14 +191,14 @@ func TestOneOwnerLeavesPlacesForOthers(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		if got := begun.Load(); got != places/2+1 {
-			t.Errorf("%d calls have begun, want %d of one owner and that of the other", got, places/2)
+		if got := begun.Load(); got != maxConcurrentCalls/2+1 {
+			t.Errorf("%d calls have begun, want %d of one owner and that of the other", got, maxConcurrentCalls/2)
 		}
 		close(finish)
 		calls.Wait()
 	})
 }
 
-func (f files) WriteLayer(ctx context.Context, _ []runtime.Layer, _ int, to io.Writer) (runtime.LayerSize, error) {
+func (f fakeSaver) WriteLayer(ctx context.Context, _ []runtime.Layer, _ int, to io.Writer) (runtime.LayerSize, error) {
 	return runtime.LayerSize{}, f.WriteBase(ctx, to)
 }

@@ -23,10 +23,10 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// The constant places limits how many calls may send containers' files at once. The limit applies separately to the
-// calls that send changed files and to those that send a container's image. One owner gets at most half of each limit,
-// and further calls for that owner wait.
-const places = 8
+// maxConcurrentCalls limits how many calls may send containers' files at once. The calls for changed files and the
+// calls for a container's image each have their own limit of this size. One owner gets at most half of each limit, and
+// the owner's further calls wait.
+const maxConcurrentCalls = 8
 
 // Attempts finds the attempts that run on this node.
 type Attempts interface {
@@ -44,26 +44,26 @@ type Server struct {
 	rpc.UnimplementedSavesServer
 	attempts Attempts
 	dir      string
-	// left lists the temporary files that earlier runs of the agent have left in dir.
-	left []string
-	disk *disk.Manager
-	// changes and bases limit how many calls run at once. changes is for the calls that send a container's changed
-	// files, and bases for those that send its image. A caller may ask for the image while its call for the changes is
-	// still open. If both calls needed a slot in the same pool, that could deadlock.
-	changes, bases *shares.Pool
+	// leftovers lists the temporary files that earlier runs of the agent have left in dir.
+	leftovers []string
+	disk      *disk.Manager
+	// changeSlots limits the concurrent calls that send a container's changed files, and baseSlots those that send its
+	// image. A single pool could deadlock, because a control node may ask for the image while its call for the changes
+	// is still open.
+	changeSlots, baseSlots *shares.Pool
 }
 
 // NewServer returns a server that buffers a container's changed files in dir until they are sent. The server reserves
 // the disk space for them with the given disk.Manager, which may be nil.
 func NewServer(attempts Attempts, dir string, space *disk.Manager) *Server {
-	return &Server{attempts: attempts, dir: dir, left: filesIn(dir), disk: space,
-		changes: shares.NewPool(places), bases: shares.NewPool(places)}
+	return &Server{attempts: attempts, dir: dir, leftovers: filesIn(dir), disk: space,
+		changeSlots: shares.NewPool(maxConcurrentCalls), baseSlots: shares.NewPool(maxConcurrentCalls)}
 }
 
 // Run removes the temporary files that earlier runs of the agent have left. It then waits until ctx ends, and returns
 // nil.
 func (s *Server) Run(ctx context.Context) error {
-	for _, path := range s.left {
+	for _, path := range s.leftovers {
 		remove(ctx, path)
 	}
 	<-ctx.Done()
@@ -77,7 +77,7 @@ func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer
 	if q.GetOnlyIfChanged() && s.unchanged(ctx, q) {
 		return stream.Send(&ecsv1.SavedPiece{Unchanged: true})
 	}
-	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
+	return s.serve(ctx, q, s.changeSlots, func(files runtime.Saver) error {
 		return sendChanges(ctx, q, files, stream.Send, func(to *layerSender) error {
 			return withSpool(ctx, s.dir, s.disk, func(ctx context.Context, spool runtime.Spool) error {
 				changes, err := files.WriteChanges(ctx, to, requestOf(q, spool))
@@ -98,10 +98,10 @@ func requestOf(q *ecsv1.SaveRequest, spool runtime.Spool) runtime.SaveRequest {
 // (or since its start). After an error it returns false, so that the save goes ahead and reports the error.
 func (s *Server) unchanged(ctx context.Context, q *ecsv1.SaveRequest) bool {
 	files, owner, err := s.attempts.Saver(ctx, wire.ToAttemptID(q.GetToken()))
-	if err != nil || s.changes.Await(ctx, owner, 1) != nil {
+	if err != nil || s.changeSlots.Await(ctx, owner, 1) != nil {
 		return false
 	}
-	defer s.changes.Release(owner, 1)
+	defer s.changeSlots.Release(owner, 1)
 	return files.Unchanged(ctx, requestOf(q, nil))
 }
 
@@ -115,8 +115,9 @@ func (s *Server) Suspend(stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv
 	return s.mindUse(stream.Context(), q, func(ctx context.Context) error { return s.suspend(ctx, q, stream) })
 }
 
-func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest, stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv1.SavedPiece]) error {
-	return s.serve(ctx, q, s.changes, func(files runtime.Saver) error {
+func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest,
+	stream grpc.BidiStreamingServer[ecsv1.SaveRequest, ecsv1.SavedPiece]) error {
+	return s.serve(ctx, q, s.changeSlots, func(files runtime.Saver) error {
 		return sendChanges(ctx, q, files, stream.Send, func(to *layerSender) error {
 			confirm := func(changes runtime.Changes) error {
 				err := to.finish(changes)
@@ -125,14 +126,16 @@ func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest, stream grpc.
 				}
 				return err
 			}
-			return files.Suspend(ctx, to, requestOf(q, nil), confirm, func() { s.attempts.EndSaved(wire.ToAttemptID(q.GetToken())) })
+			return files.Suspend(ctx, to, requestOf(q, nil), confirm,
+				func() { s.attempts.EndSaved(wire.ToAttemptID(q.GetToken())) })
 		})
 	})
 }
 
 // sendChanges first sends a description of the image from which the container was started. It then runs the callback,
 // which must write the container's changes to the layerSender and call layerSender.finish.
-func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver, send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
+func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver,
+	send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
 	origin, err := files.Origin(ctx)
 	if err != nil {
 		return err
@@ -140,7 +143,8 @@ func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver,
 	if err := send(&ecsv1.SavedPiece{Base: baseOf(q, origin)}); err != nil {
 		return err
 	}
-	zip := packed.NewWriter(packed.Sender(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) }), q.GetZstd())
+	zip := packed.NewWriter(
+		packed.Sender(func(p []byte) error { return send(&ecsv1.SavedPiece{Data: p}) }), q.GetZstd())
 	defer zip.Abandon()
 	return write(&layerSender{zip: zip, send: send})
 }
@@ -170,8 +174,9 @@ func (l *layerSender) finish(changes runtime.Changes) error {
 // Base implements rpc.SavesServer. It sends all files of the image from which a container was started.
 func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ecsv1.BlobPiece]) error {
 	ctx := stream.Context()
-	return s.serve(ctx, q, s.bases, func(files runtime.Saver) error {
-		zip := packed.NewWriter(packed.Sender(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) }), q.GetZstd())
+	return s.serve(ctx, q, s.baseSlots, func(files runtime.Saver) error {
+		zip := packed.NewWriter(
+			packed.Sender(func(p []byte) error { return stream.Send(&ecsv1.BlobPiece{Data: p}) }), q.GetZstd())
 		defer zip.Abandon()
 		if err := files.WriteBase(ctx, zip); err != nil {
 			return err
@@ -180,9 +185,10 @@ func (s *Server) Base(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[ec
 	})
 }
 
-// serve waits until pool has a free slot for the task's owner, and then calls the function send with the container's
-// files. It converts errors to gRPC statuses.
-func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.Pool, send func(runtime.Saver) error) error {
+// serve waits until pool has a free slot for the task's owner, and then calls send with the container's files. It
+// converts errors to gRPC statuses.
+func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.Pool,
+	send func(runtime.Saver) error) error {
 	files, owner, err := s.attempts.Saver(ctx, wire.ToAttemptID(q.GetToken()))
 	if err == nil {
 		err = pool.Await(ctx, owner, 1)
@@ -203,7 +209,8 @@ func (s *Server) serve(ctx context.Context, q *ecsv1.SaveRequest, pool *shares.P
 	case errors.Is(err, runtime.ErrCannotSave):
 		// The text of ErrCannotSave is cut from the start of the message, because the HTTP API already shows that text
 		// as the title of its error response.
-		return status.Error(codes.FailedPrecondition, strings.TrimPrefix(err.Error(), runtime.ErrCannotSave.Error()+": "))
+		return status.Error(codes.FailedPrecondition,
+			strings.TrimPrefix(err.Error(), runtime.ErrCannotSave.Error()+": "))
 	case errors.Is(err, runtime.ErrTooLarge):
 		code = codes.OutOfRange
 	case errors.Is(err, runtime.ErrSaveLater):

@@ -12,8 +12,7 @@ import (
 
 var errDiskNeeded = fmt.Errorf("%w: the disk of its node became nearly full: try again", runtime.ErrSaveLater)
 
-// saveFunc saves the files of a sandbox. Its runtime.Spool argument is a temporary file, or nil. If there is such a
-// file, the function first copies the sandbox's files into it.
+// saveFunc saves the files of a sandbox. It first copies them to the spool, a temporary file, unless the spool is nil.
 type saveFunc func(context.Context, runtime.Spool) error
 
 // withSpool creates a temporary file in dir and passes it to save. If the disk has no space for the file, withSpool
@@ -77,9 +76,9 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// Reserve the file's whole size, although the bytes already written need no more space. This is deliberate: the
-		// reservation succeeds only while the disk has at least as much free space as the file occupies. So the file
-		// takes at most half of the space that would be free without it.
+		// The reservation deliberately includes the bytes that are already written. It then succeeds only if the disk's
+		// free space is at least as large as the file. So the file takes at most half of the space that would be free
+		// without it.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded
