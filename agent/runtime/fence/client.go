@@ -24,7 +24,7 @@ type Client struct {
 	mu struct {
 		sync.Mutex
 		seq     uint64
-		held    map[string]*heldEntry
+		entries map[string]*clientEntry
 		calls   map[uint64]*call // calls holds the requests that have no response yet, by request.Seq.
 		trouble error            // trouble says why the fence process is unhealthy, or is nil if it works.
 		closed  bool             // closed is set when Run has ended. All calls then fail.
@@ -33,13 +33,13 @@ type Client struct {
 
 var errClosed = errors.New("the agent is shutting down")
 
-// heldEntry is the client's copy of an Entry that was given to the fence process. The client keeps the copy until the
-// entry is removed, so that it can send the entry again.
-type heldEntry struct {
+// clientEntry is the client's copy of an Entry that was passed to Add. The client keeps the copy until the entry is
+// removed, so that it can resend the entry if the fence process loses it.
+type clientEntry struct {
 	Entry
-	// added means that the fence process has accepted the entry. The client sends such an entry again after a
+	// accepted means that the fence process has responded to Add with success. Only accepted entries are resent after a
 	// reconnection.
-	added bool
+	accepted bool
 	// renewalPending means that the entry has a new deadline that has not been sent yet.
 	renewalPending bool
 	// confirmed is the latest deadline that the fence process has confirmed. It is 0 if no deadline has been confirmed
@@ -59,7 +59,7 @@ type call struct {
 // Run is called.
 func New(path string, log *slog.Logger) *Client {
 	c := &Client{path: path, log: log, wake: make(chan struct{}, 1)}
-	c.mu.held = make(map[string]*heldEntry)
+	c.mu.entries = make(map[string]*clientEntry)
 	c.mu.calls = make(map[uint64]*call)
 	c.mu.trouble = errors.New("not connected yet")
 	return c
@@ -69,8 +69,8 @@ func New(path string, log *slog.Logger) *Client {
 // confirmed the entry, and keeps it even if the agent or the fence restarts. If there is no connection, Add waits for
 // one until ctx ends.
 //
-// If the fence already has an entry with this id, that entry gets the new deadline. Add returns ErrEnded if the entry's
-// deadline has already passed or its processes were killed.
+// If the fence already has an entry with this id, Add only changes that entry's deadline. Add returns ErrEnded if the
+// entry's deadline has already passed or its processes were killed.
 func (c *Client) Add(ctx context.Context, e Entry) error {
 	if c == nil {
 		return nil
@@ -79,38 +79,38 @@ func (c *Client) Add(ctx context.Context, e Entry) error {
 		return fmt.Errorf("add %s to the fence: %w", e.ID, err)
 	}
 	c.mu.Lock()
-	h := &heldEntry{Entry: e}
-	c.mu.held[e.ID] = h
+	entry := &clientEntry{Entry: e}
+	c.mu.entries[e.ID] = entry
 	c.mu.Unlock()
 	_, err := c.call(ctx, request{Op: opAdd, Entry: e})
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		if c.mu.held[e.ID] == h {
-			delete(c.mu.held, e.ID)
+		if c.mu.entries[e.ID] == entry {
+			delete(c.mu.entries, e.ID)
 		}
 		return fmt.Errorf("add %s to the fence: %w", e.ID, err)
 	}
-	h.added, h.confirmed = true, e.Deadline
+	entry.accepted, entry.confirmed = true, e.Deadline
 	// If Renew was called while Add waited for the response, the new deadline has to be sent too.
-	h.renewalPending = h.Deadline != e.Deadline
-	if h.renewalPending {
+	entry.renewalPending = entry.Deadline != e.Deadline
+	if entry.renewalPending {
 		wait.Notify(c.wake)
 	}
 	return nil
 }
 
-// Holds returns when the fence process will kill a container, according to the last deadline that the fence has
-// confirmed. It returns 0 if the id is unknown or the fence is unhealthy.
+// Holds returns the last deadline that the fence process has confirmed for a container. It returns 0 if the id is
+// unknown, the fence is unhealthy, or the fence has not confirmed the deadline since the client reconnected.
 func (c *Client) Holds(id string) time.Duration {
 	if c == nil {
 		return 0
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if h := c.mu.held[id]; h != nil && c.mu.trouble == nil {
-		return h.confirmed
+	if entry := c.mu.entries[id]; entry != nil && c.mu.trouble == nil {
+		return entry.confirmed
 	}
 	return 0
 }
@@ -118,8 +118,8 @@ func (c *Client) Holds(id string) time.Duration {
 // Renew postpones the deadline at which the fence process kills a container. It never blocks, and it ignores an unknown
 // id.
 //
-// The new deadline is normally sent with the next request, which goes out within pingEvery. It is sent at once if the
-// last confirmed deadline is less than renewAhead away. If there is no connection, it is sent after the client has
+// The new deadline is normally sent with the next request or ping, at most pingEvery later. It is sent at once if the
+// last confirmed deadline is less than urgentWithin away. If there is no connection, it is sent after the client has
 // reconnected.
 func (c *Client) Renew(id string, deadline time.Duration) {
 	if c == nil {
@@ -127,9 +127,9 @@ func (c *Client) Renew(id string, deadline time.Duration) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if h := c.mu.held[id]; h != nil && deadline > h.Deadline {
-		h.Deadline, h.renewalPending = deadline, true
-		if h.confirmed < Boottime()+renewAhead {
+	if entry := c.mu.entries[id]; entry != nil && deadline > entry.Deadline {
+		entry.Deadline, entry.renewalPending = deadline, true
+		if entry.confirmed < Boottime()+urgentWithin {
 			wait.Notify(c.wake)
 		}
 	}
@@ -162,8 +162,7 @@ func (c *Client) Kill(ctx context.Context, id string) error {
 	return nil
 }
 
-// List returns all containers that the fence process watches, including those that earlier processes of the agent have
-// added.
+// List returns all containers that the fence process watches, including those that the agent added before it restarted.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	if c == nil {
 		return nil, nil
@@ -226,11 +225,11 @@ func (c *Client) queueLocked(r request, waiting chan response) uint64 {
 func (c *Client) forget(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.mu.held, id)
+	delete(c.mu.entries, id)
 }
 
-// resume prepares for a new connection. The requests for which a caller still waits will be sent again. So will all
-// entries that the fence process has accepted, because it may have restarted and lost them.
+// resume prepares for a new connection. It queues each unanswered request again if a caller still waits for the
+// response. It also resends all accepted entries, because the fence process may have restarted and lost them.
 func (c *Client) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -240,22 +239,22 @@ func (c *Client) resume() {
 			delete(c.mu.calls, seq)
 		}
 	}
-	for _, h := range c.mu.held {
-		if h.added {
-			c.addAgainLocked(h)
+	for _, entry := range c.mu.entries {
+		if entry.accepted {
+			c.resendLocked(entry)
 		}
 	}
 	wait.Notify(c.wake)
 }
 
-func (c *Client) addAgainLocked(h *heldEntry) {
-	h.renewalPending, h.confirmed = false, 0
-	c.queueLocked(request{Op: opAdd, Entry: h.Entry}, nil)
+func (c *Client) resendLocked(entry *clientEntry) {
+	entry.renewalPending, entry.confirmed = false, 0
+	c.queueLocked(request{Op: opAdd, Entry: entry.Entry}, nil)
 }
 
-// unsent returns the requests that have not been sent yet, and marks them as sent. The queued requests come first,
-// oldest first. After them come new requests that tell the fence process about postponed deadlines.
-func (c *Client) unsent() (requests []request) {
+// takeUnsent returns the requests that have not been sent yet, and marks them as sent. The queued requests come first,
+// oldest first. They are followed by new opRenew requests for all pending renewals.
+func (c *Client) takeUnsent() (requests []request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, waiting := range c.mu.calls {
@@ -266,10 +265,10 @@ func (c *Client) unsent() (requests []request) {
 	}
 	slices.SortFunc(requests, func(a, b request) int { return cmp.Compare(a.Seq, b.Seq) })
 	var renewals []renewal
-	for _, h := range c.mu.held {
-		if h.added && h.renewalPending {
-			h.renewalPending = false
-			renewals = append(renewals, renewal{h.ID, h.Deadline})
+	for _, entry := range c.mu.entries {
+		if entry.accepted && entry.renewalPending {
+			entry.renewalPending = false
+			renewals = append(renewals, renewal{entry.ID, entry.Deadline})
 		}
 	}
 	for part := range slices.Chunk(renewals, renewalsPerRequest) {
@@ -290,8 +289,8 @@ func (c *Client) handleResponse(resp response) {
 		c.mu.trouble = errors.New(resp.Trouble)
 	}
 	for _, id := range resp.Lost {
-		if h := c.mu.held[id]; h != nil && h.added {
-			c.addAgainLocked(h)
+		if entry := c.mu.entries[id]; entry != nil && entry.accepted {
+			c.resendLocked(entry)
 		}
 	}
 	answered := c.mu.calls[resp.Seq]
@@ -309,20 +308,20 @@ func (c *Client) handleResponse(resp response) {
 			}
 		}
 	default:
-		c.addedAgainLocked(answered.Entry, resp.err())
+		c.handleResendResultLocked(answered.Entry, resp.err())
 	}
 }
 
 func (c *Client) confirmLocked(id string, deadline time.Duration) {
-	// If h.added is false, Client.Add is still waiting for its response, and will set h.confirmed itself.
-	if h := c.mu.held[id]; h != nil && h.added {
-		h.confirmed = deadline
+	// If the entry is not accepted yet, Client.Add is still waiting for its response, and will set confirmed itself.
+	if entry := c.mu.entries[id]; entry != nil && entry.accepted {
+		entry.confirmed = deadline
 	}
 }
 
-// addedAgainLocked handles the response after the client has sent an entry to the fence process a second time, for
-// example after a reconnection. err is the error in that response.
-func (c *Client) addedAgainLocked(e Entry, err error) {
+// handleResendResultLocked handles the response to an entry that resendLocked has sent, for example after a
+// reconnection. err is the error in that response.
+func (c *Client) handleResendResultLocked(e Entry, err error) {
 	if err == nil {
 		c.confirmLocked(e.ID, e.Deadline)
 		return
@@ -330,22 +329,24 @@ func (c *Client) addedAgainLocked(e Entry, err error) {
 	c.log.Warn("the fence refused an entry that it had before", "id", e.ID, "err", err)
 	if errors.Is(err, ErrEnded) {
 		// The entry's deadline has passed or its processes were killed, so there is nothing left to renew.
-		delete(c.mu.held, e.ID)
-	} else if h := c.mu.held[e.ID]; h != nil {
-		// The entry must be added again, but not immediately. Mark its deadline to be sent with the next renewals. The
-		// fence process will respond that it could not renew the entry, and handleResponse will then add the entry
-		// again.
-		h.renewalPending = true
+		delete(c.mu.entries, e.ID)
+	} else if entry := c.mu.entries[e.ID]; entry != nil {
+		// Retry later instead of immediately, by way of a renewal:
+		//  1. The entry's deadline goes out with the next renewals.
+		//  2. The fence process does not have the entry, so it lists the id in response.Lost.
+		//  3. handleResponse resends the entry.
+		entry.renewalPending = true
 	}
 }
 
-// disconnected records why there is no connection. It reports whether the reason differs from the previous one.
-func (c *Client) disconnected(err error) (first bool) {
+// setDisconnected marks the fence as unhealthy, with err as the reason why there is no connection. It reports whether
+// the reason differs from the previous one.
+func (c *Client) setDisconnected(err error) (isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	first = c.mu.trouble == nil || c.mu.trouble.Error() != err.Error()
+	isNew = c.mu.trouble == nil || c.mu.trouble.Error() != err.Error()
 	c.mu.trouble = err
-	return first
+	return isNew
 }
 
 // failCalls makes every waiting call, and every future call, return an error.

@@ -11,7 +11,7 @@ import (
 func TestAFenceIsUnhealthyOnlyWhileItCannotWrite(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	await(t, "the fence", func() bool { return c.Healthy() == nil })
 	g, state := cgrouptest.Make(t), config(dir).StateDir

@@ -22,9 +22,13 @@
 //     to kill a program.
 //   - The fence refuses to watch a root cgroup, or a cgroup that contains the host's PID 1, the fence or the agent.
 //
-// The agent extends a container's deadline whenever the lease is renewed, and the fence learns of the new deadline up
-// to a second later. A warm container already has a confirmed deadline while it waits for a task, so it may start its
-// program before the fence has confirmed the task's deadline. If the agent crashes before the fence learns of that
-// deadline, the older one stays in force. The fence may then kill the program up to 6 s too early, but never in the
-// program's first 2 s. These bounds follow from fenceLag and fencedFor in package container.
+// # Early kills after a crash of the agent
+//
+// The agent extends a container's deadline whenever the lease is renewed. The fence learns of the new deadline up to a
+// second later. If the agent crashes in between, the older deadline stays in force.
+//
+// This also applies when a task starts in a warm container. The fence confirmed a deadline while the container was
+// waiting for a task, so the program may start before the fence knows the task's deadline. After a crash, the fence may
+// then kill the program up to 6 s before its lease expires, but never in the program's first 2 s. These bounds follow
+// from fenceLag and fencedFor in package container.
 package fence

@@ -13,10 +13,10 @@ import (
 const (
 	// retryPause is the pause before a failed step is retried.
 	retryPause = 100 * time.Millisecond
-	// checkInterval is how often a cgroup is checked again after all its processes were killed. The checks continue
-	// while the cgroup exists, because new processes may be added to it.
+	// checkInterval is how often the server looks for new processes in a cgroup that it has already emptied. The checks
+	// continue while the cgroup exists, because a process can still be moved into it.
 	checkInterval = time.Second
-	// stuckAfter is how long a kill may take before it is reported as a problem.
+	// stuckAfter is how long a kill may take before the server reports itself as unhealthy.
 	stuckAfter = 5 * time.Second
 )
 
@@ -29,7 +29,7 @@ func (s *Server) kill(ctx context.Context, id string) error {
 		s.mu.Unlock()
 		return fmt.Errorf("the fence has no entry %s", id)
 	}
-	if !e.ending {
+	if !e.killStarted {
 		e.killRequested, e.Deadline = true, Boottime()
 		s.armLocked(e.Deadline)
 	}
@@ -45,9 +45,9 @@ func (s *Server) kill(ctx context.Context, id string) error {
 	return nil
 }
 
-// endEntry kills the processes in an entry's cgroup, including those that join the cgroup later. It continues until the
-// cgroup or the entry is removed.
-func (s *Server) endEntry(ctx context.Context, e *entry) {
+// keepKilling kills the processes in an entry's cgroup, including those that join the cgroup later. It returns once the
+// cgroup is gone, or once the entry is removed and the cgroup is empty. It also returns when ctx ends.
+func (s *Server) keepKilling(ctx context.Context, e *entry) {
 	var last string
 	pause := retryPause
 	for {
@@ -70,35 +70,35 @@ func (s *Server) endEntry(ctx context.Context, e *entry) {
 	}
 }
 
-// storeEnded records on disk that the server has begun to kill a container's processes. After a restart, the server
-// then continues to kill them, even if the client tries to extend the container's deadline.
-func (s *Server) storeEnded(e *entry) {
-	s.files.Lock()
-	defer s.files.Unlock()
+// storeKillMarker writes killMarker to the file of an entry whose kill has started. A restarted server then continues
+// the kill, even if the client tries to extend the container's deadline.
+func (s *Server) storeKillMarker(e *entry) {
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
 	s.mu.Lock()
 	removed := e.removed
 	s.mu.Unlock()
 	if removed {
 		return
 	}
-	if err := s.noteStoreResult(s.store.setDeadline(e.ID, endedDeadline)); err != nil {
+	if err := s.noteStoreResult(s.store.setDeadline(e.ID, killMarker)); err != nil {
 		s.log.Error("could not store that an entry has to be ended", "id", e.ID, "err", err)
 	}
 }
 
-// markEmptied records that no process is left in a container's cgroup. It reports whether the server can stop watching
-// the cgroup. That is the case once the cgroup is gone or the container's entry has been removed from the server.
+// markEmptied sets e.emptied and wakes the kill requests that wait for the cgroup to be empty. It reports whether the
+// server can stop watching the cgroup, because the cgroup is gone or the entry has been removed.
 func (s *Server) markEmptied(e *entry) bool {
 	s.mu.Lock()
 	if !e.emptied {
 		e.emptied = true
 		close(e.done)
-		s.log.Info("ended the processes of an entry", "id", e.ID, "took", Boottime()-e.endingSince)
+		s.log.Info("ended the processes of an entry", "id", e.ID, "took", Boottime()-e.killStartedAt)
 	}
 	removed := e.removed
 	s.mu.Unlock()
 	if !removed && !cgroup.Exists(e.Cgroup) {
-		_ = s.remove(e.ID) // remove records any error, and the server then tells its clients that it is unhealthy.
+		_ = s.remove(e.ID) // Clients learn of any error through Server.trouble.
 		return true
 	}
 	return removed

@@ -10,40 +10,40 @@ import (
 	"ecs/internal/wait"
 )
 
-// endedDeadline replaces the deadline in an entry's file once the server has begun to kill the entry's container. If
-// the server restarts and finds this value, it kills the container at once and accepts no new deadline for it.
-const endedDeadline = time.Duration(0)
+// killMarker replaces the deadline in an entry's file once the server has started to kill the entry's container. If a
+// restarted server finds this value, it kills the container at once and accepts no new deadline for it.
+const killMarker = time.Duration(0)
 
 // entry is the server's state for one watched container. Its fields are guarded by Server.mu. ID and Cgroup never
 // change.
 type entry struct {
 	Entry
 	killRequested bool          // killRequested means that a client wants the kill now, ahead of the deadline.
-	ending        bool          // ending means that the killing of the processes has begun. It is never reset.
-	endingSince   time.Duration // endingSince is the value of Boottime() when the killing began.
+	killStarted   bool          // killStarted stays true even after the cgroup is empty.
+	killStartedAt time.Duration // killStartedAt is the value of Boottime() when the kill started.
 	// done is closed once the kill has emptied the cgroup, or when the entry is removed before a kill.
-	done    chan struct{}
-	emptied bool // emptied means that the kill has left the cgroup empty once. New processes may have joined since.
-	removed bool
-	written time.Duration // written is the value of Boottime() when the entry's file was last written.
-	stale   bool          // stale means that the current deadline is not in the entry's file yet.
+	done      chan struct{}
+	emptied   bool // emptied means that the kill has emptied the cgroup. New processes may have joined it since.
+	removed   bool
+	writtenAt time.Duration // writtenAt is the value of Boottime() when the entry's file was last written.
+	dirty     bool          // dirty means that the current deadline is not in the entry's file yet.
 }
 
 func newEntry(e Entry) *entry {
-	return &entry{Entry: e, done: make(chan struct{}), written: Boottime()}
+	return &entry{Entry: e, done: make(chan struct{}), writtenAt: Boottime()}
 }
 
-// add stores a new entry, or changes the deadline of an existing entry. peer is the process id of the client.
-func (s *Server) add(e Entry, peer int) error {
+// add stores a new entry, or changes the deadline of an existing entry.
+func (s *Server) add(e Entry, clientPID int) error {
 	if err := e.check(); err != nil {
 		return err
 	}
-	s.files.Lock()
-	defer s.files.Unlock()
-	if held, err := s.addAgain(e); held || err != nil {
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	if exists, err := s.updateExisting(e); exists || err != nil {
 		return err
 	}
-	if err := s.mayKill(e.Cgroup, peer); err != nil {
+	if err := s.checkSafeToKill(e.Cgroup, clientPID); err != nil {
 		return err
 	}
 	if s.count() >= MaxEntries {
@@ -65,8 +65,8 @@ func (s *Server) add(e Entry, peer int) error {
 	return nil
 }
 
-// addAgain updates the deadline of the existing entry with e's ID. held is false if there is no such entry.
-func (s *Server) addAgain(e Entry) (held bool, err error) {
+// updateExisting changes the deadline of the entry with e's ID, if that entry exists.
+func (s *Server) updateExisting(e Entry) (exists bool, err error) {
 	s.mu.Lock()
 	old := s.mu.entries[e.ID]
 	if old != nil && old.Cgroup != e.Cgroup {
@@ -80,20 +80,19 @@ func (s *Server) addAgain(e Entry) (held bool, err error) {
 	if old == nil || err != nil {
 		return old != nil, err
 	}
-	return true, s.writeFiles(true)
+	return true, s.flushFiles(true)
 }
 
-// mayKill checks that the processes of the cgroup dir are safe to kill. It returns an error if the cgroup contains the
-// host's PID 1, this process, or the client, whose process id is peer. It also returns an error if the cgroup no longer
-// exists.
-func (s *Server) mayKill(dir string, peer int) error {
+// checkSafeToKill returns an error if the cgroup dir contains the host's PID 1, this process or the client. It also
+// returns an error if the cgroup no longer exists.
+func (s *Server) checkSafeToKill(dir string, clientPID int) error {
 	pids, err := cgroup.Pids(dir)
 	switch {
 	case err != nil:
 		return err
 	case !cgroup.Exists(dir):
 		return fmt.Errorf("cgroup %s does not exist any more: %w", dir, ErrEnded)
-	case slices.Contains(pids, s.pid) || slices.Contains(pids, peer) || slices.Contains(pids, 1):
+	case slices.Contains(pids, s.pid) || slices.Contains(pids, clientPID) || slices.Contains(pids, 1):
 		return fmt.Errorf("cgroup %s contains the machine's first process, the fence or its client", dir)
 	}
 	return nil
@@ -102,10 +101,10 @@ func (s *Server) mayKill(dir string, peer int) error {
 // setDeadlineLocked gives an entry a new deadline and returns true. If the entry's processes are already being killed
 // or its current deadline has passed, setDeadlineLocked changes nothing and returns false.
 func (s *Server) setDeadlineLocked(e *entry, deadline time.Duration) bool {
-	if e.ending || e.Deadline <= Boottime() {
+	if e.killStarted || e.Deadline <= Boottime() {
 		return false
 	}
-	e.Deadline, e.stale = deadline, true
+	e.Deadline, e.dirty = deadline, true
 	s.armLocked(deadline)
 	return true
 }
@@ -123,30 +122,30 @@ func (s *Server) renew(renewals []renewal) (lost []string) {
 		}
 	}
 	s.mu.Unlock()
-	s.write(false)
+	s.flush(false)
 	return lost
 }
 
-// write saves the changed deadlines in the entries' files. To limit disk writes, it leaves a file for a later call if
-// the file was written less than writeEvery ago. If all is true, write saves every changed deadline now.
-func (s *Server) write(all bool) {
-	s.files.Lock()
-	defer s.files.Unlock()
-	_ = s.writeFiles(all) // Any error is recorded, and clients learn of it through Server.trouble.
+// flush saves the changed deadlines in the entries' files. To limit disk writes, it skips a file that was written less
+// than writeEvery ago, and schedules another flush. If force is true, flush skips no file.
+func (s *Server) flush(force bool) {
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
+	_ = s.flushFiles(force) // Clients learn of any error through Server.trouble.
 }
 
-// writeFiles is like write, but the caller must hold s.files.
-func (s *Server) writeFiles(all bool) error {
+// flushFiles is like flush, but the caller must hold s.filesMu.
+func (s *Server) flushFiles(force bool) error {
 	var due []Entry
 	s.mu.Lock()
 	for _, e := range s.mu.entries {
 		switch {
-		case !e.stale || e.ending:
-		case all || Boottime()-e.written >= writeEvery:
-			e.stale, e.written = false, Boottime()
+		case !e.dirty || e.killStarted:
+		case force || Boottime()-e.writtenAt >= writeEvery:
+			e.dirty, e.writtenAt = false, Boottime()
 			due = append(due, e.Entry)
 		default:
-			wait.Notify(s.stale)
+			wait.Notify(s.dirty)
 		}
 	}
 	s.mu.Unlock()
@@ -165,13 +164,13 @@ func (s *Server) writeFiles(all bool) error {
 // remove deletes an entry and its file. It does not stop a kill that has already begun. Such a kill continues until the
 // entry's cgroup is empty.
 func (s *Server) remove(id string) error {
-	s.files.Lock()
-	defer s.files.Unlock()
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
 	s.mu.Lock()
 	if e := s.mu.entries[id]; e != nil {
 		delete(s.mu.entries, id)
 		e.removed = true
-		if !e.ending {
+		if !e.killStarted {
 			close(e.done)
 		}
 	}
@@ -180,24 +179,24 @@ func (s *Server) remove(id string) error {
 }
 
 func (s *Server) sweep() {
-	s.files.Lock()
-	defer s.files.Unlock()
+	s.filesMu.Lock()
+	defer s.filesMu.Unlock()
 	s.sweepFiles()
 }
 
-// sweepFiles removes the entries whose cgroup no longer exists. The caller must hold s.files.
+// sweepFiles removes the entries whose cgroup no longer exists. The caller must hold s.filesMu.
 func (s *Server) sweepFiles() {
 	for _, e := range s.list() {
 		if cgroup.Exists(e.Cgroup) {
 			continue
 		}
 		s.mu.Lock()
-		held := s.mu.entries[e.ID]
-		// If the entry's processes are being killed, endEntry removes the entry instead.
-		drop := held != nil && !held.ending
+		current := s.mu.entries[e.ID]
+		// If the entry's processes are being killed, keepKilling removes the entry instead.
+		drop := current != nil && !current.killStarted
 		if drop {
 			delete(s.mu.entries, e.ID)
-			close(held.done)
+			close(current.done)
 		}
 		s.mu.Unlock()
 		if drop {
@@ -222,8 +221,8 @@ func (s *Server) count() int {
 	return len(s.mu.entries)
 }
 
-// noteStoreResult records whether the latest change to the entries' files has succeeded. After a failure, the server
-// reports itself as unhealthy until a later change succeeds.
+// noteStoreResult updates the server's health with the result of a change to the entries' files. After a failure, the
+// server reports itself as unhealthy until a later change succeeds.
 func (s *Server) noteStoreResult(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,8 +242,8 @@ func (s *Server) trouble() string {
 		return s.mu.trouble.Error()
 	}
 	for _, e := range s.mu.entries {
-		took := Boottime() - e.endingSince
-		if e.ending && !e.emptied && took > stuckAfter {
+		took := Boottime() - e.killStartedAt
+		if e.killStarted && !e.emptied && took > stuckAfter {
 			return fmt.Sprintf("the processes of %s have not ended for %s", e.ID, took.Round(time.Second))
 		}
 	}

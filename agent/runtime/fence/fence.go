@@ -64,8 +64,8 @@ type response struct {
 	Seq   uint64 `json:"seq"`
 	Error string `json:"error,omitempty"`
 	Ended bool   `json:"ended,omitempty"` // Ended means that the error is or wraps ErrEnded.
-	// Lost has the ids of the containers whose deadlines the server could not renew. Either the server does not know
-	// the container, or its deadline has already passed.
+	// Lost lists the ids of the containers whose deadlines the server could not renew. Either the server does not know
+	// the container, or the container's old deadline has already passed.
 	Lost []string `json:"lost,omitempty"`
 	// Trouble says why the server is unhealthy. It is empty if the server works.
 	Trouble string  `json:"trouble,omitempty"`

@@ -22,7 +22,7 @@ import (
 func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	first := process(t, dir)
+	first := startSubprocess(t, dir)
 	c, leave := connect(t, dir)
 	passed, coming, renewed := cgrouptest.Make(t), cgrouptest.Make(t), cgrouptest.Make(t)
 	for _, g := range []*cgrouptest.Group{passed, coming, renewed} {
@@ -35,12 +35,12 @@ func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 	r.Deadline = f.Deadline + 500*time.Millisecond
 	c.Renew("renewed", r.Deadline)
 	crash(first)
-	first = process(t, dir) // The client reconnects and sends its deadlines to the new fence process.
+	first = startSubprocess(t, dir) // The client reconnects and sends its deadlines to the new fence process.
 	awaitOnDisk(t, dir, r)
 	// The third fence process starts after the client has stopped, so it knows the deadlines only from its files.
 	leave()
 	crash(first)
-	process(t, dir)
+	startSubprocess(t, dir)
 	wantKilled(t, passed, p)
 	wantKilled(t, coming, f)
 	wantKilled(t, renewed, r)
@@ -49,7 +49,7 @@ func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 func TestRenewalIsOnDiskSoon(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	e := mustAdd(t, c, "x", cgrouptest.Make(t), time.Minute)
 	for range 5 {
@@ -62,11 +62,11 @@ func TestRenewalIsOnDiskSoon(t *testing.T) {
 func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	stop := here(t, dir)
+	stop := startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	// The test covers both ways in which a renewal is sent. With a distant deadline, the renewal waits for the client's
 	// next periodic request. With a near deadline, the renewal is sent at once.
-	for _, lasts := range []time.Duration{time.Minute, renewAhead / 2} {
+	for _, lasts := range []time.Duration{time.Minute, urgentWithin / 2} {
 		e := mustAdd(t, c, lasts.String(), cgrouptest.Make(t), lasts)
 		if got := c.Holds(e.ID); got != e.Deadline {
 			t.Errorf("added for %s: holds %s, want %s", lasts, got, e.Deadline)
@@ -87,7 +87,7 @@ func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
 func TestConnectionWithoutRequestsLasts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	await(t, "the fence", func() bool { return c.Healthy() == nil })
 	until := Boottime() + silenceTimeout + 2*pingEvery
@@ -99,11 +99,11 @@ func TestConnectionWithoutRequestsLasts(t *testing.T) {
 	})
 }
 
-// asked waits for the client's next request, marks the request as sent, and returns its sequence number.
-func asked(t *testing.T, c *Client) uint64 {
+// awaitRequest waits for the client's next request, marks the request as sent, and returns its sequence number.
+func awaitRequest(t *testing.T, c *Client) uint64 {
 	t.Helper()
 	var requests []request
-	await(t, "a request", func() bool { requests = c.unsent(); return len(requests) == 1 })
+	await(t, "a request", func() bool { requests = c.takeUnsent(); return len(requests) == 1 })
 	select {
 	case <-c.wake:
 	default:
@@ -116,7 +116,7 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	c := New("none", slog.New(slog.DiscardHandler))
 	added := make(chan error, 1)
 	go func() { added <- c.Add(soon(t), Entry{ID: "x", Cgroup: "/sys/fs/cgroup/a/b", Deadline: time.Hour}) }()
-	seq := asked(t, c)
+	seq := awaitRequest(t, c)
 	c.Renew("x", 2*time.Hour)
 	select {
 	case <-c.wake:
@@ -126,7 +126,7 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	if err := <-added; err != nil {
 		t.Fatal(err)
 	}
-	if moved := c.unsent(); len(c.wake) != 1 || len(moved) != 1 || moved[0].Renewals[0].Deadline != 2*time.Hour {
+	if moved := c.takeUnsent(); len(c.wake) != 1 || len(moved) != 1 || moved[0].Renewals[0].Deadline != 2*time.Hour {
 		t.Errorf("got %d signals to send %v", len(c.wake), moved)
 	}
 }
@@ -136,9 +136,9 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
-	c.mu.held["x"] = &heldEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, added: true, confirmed: time.Hour}
+	c.mu.entries["x"] = &clientEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, accepted: true, confirmed: time.Hour}
 	c.resume()
-	seq := asked(t, c)
+	seq := awaitRequest(t, c)
 	c.handleResponse(response{}) // The fence responds to a ping, but has not confirmed the entry yet.
 	if got := c.Holds("x"); got != 0 {
 		t.Errorf("holds %s before it was added again", got)
@@ -148,28 +148,27 @@ func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 		t.Errorf("holds %s after that", got)
 	}
 	c.Renew("x", time.Minute)
-	if moved := c.unsent(); len(moved) != 0 {
+	if moved := c.takeUnsent(); len(moved) != 0 {
 		t.Errorf("a lease was shortened: %v", moved)
 	}
 }
 
-// When the agent postpones a container's deadline, the client normally tells the fence in its next periodic request.
-// But if the old deadline, which the fence still enforces, is less than renewAhead away, the client must tell the fence
-// at once.
+// The client must send a renewal at once if the deadline that the fence still enforces is less than urgentWithin away.
+// Any other renewal waits for the client's next periodic request.
 func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	for id, near := range map[string]bool{"near": true, "far": false} {
-		knows := Boottime() + renewAhead + time.Minute
+		knows := Boottime() + urgentWithin + time.Minute
 		if near {
-			knows = Boottime() + renewAhead
+			knows = Boottime() + urgentWithin
 		}
-		c.mu.held[id] = &heldEntry{Entry: Entry{ID: id, Deadline: knows}, added: true, confirmed: knows}
+		c.mu.entries[id] = &clientEntry{Entry: Entry{ID: id, Deadline: knows}, accepted: true, confirmed: knows}
 		c.Renew(id, knows+time.Second)
 		if got := len(c.wake) == 1; got != near {
 			t.Errorf("%s: sent at once: %v", id, got)
 		}
-		if len(c.unsent()) != 1 {
+		if len(c.takeUnsent()) != 1 {
 			t.Errorf("%s: the new deadline is not sent", id)
 		}
 		select {
@@ -182,7 +181,7 @@ func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	first := process(t, dir)
+	first := startSubprocess(t, dir)
 	c, _ := connect(t, dir)
 	g := cgrouptest.Make(t)
 	g.Run(t, "sleep 60")
@@ -192,7 +191,7 @@ func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
 	await(t, "the deadline", func() bool { return Boottime() > e.Deadline })
 	e.Deadline = Boottime() + 4*time.Second
 	c.Renew(e.ID, e.Deadline)
-	process(t, dir)
+	startSubprocess(t, dir)
 	wantAlive(t, g, e.Deadline-time.Second)
 	wantKilled(t, g, e)
 }
@@ -200,7 +199,7 @@ func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
 func TestClientTellsANewFenceEverything(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	first := process(t, dir)
+	first := startSubprocess(t, dir)
 	c, _ := connect(t, dir)
 	e := mustAdd(t, c, "x", cgrouptest.Make(t), time.Minute)
 	crash(first)
@@ -208,7 +207,7 @@ func TestClientTellsANewFenceEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the fence to be missed", func() bool { return c.Healthy() != nil })
-	process(t, dir)
+	startSubprocess(t, dir)
 	await(t, "the entry to be there again", func() bool {
 		held, err := c.List(soon(t))
 		return err == nil && slices.Contains(held, e)
@@ -221,7 +220,7 @@ func TestClientTellsANewFenceEverything(t *testing.T) {
 func TestRenewedEntryThatTheFenceLostIsAddedAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	e := mustAdd(t, c, "x", cgrouptest.Make(t), time.Minute)
 	other, _ := connect(t, dir)
@@ -239,7 +238,7 @@ func TestRenewedEntryThatTheFenceLostIsAddedAgain(t *testing.T) {
 func TestRenewMovesAndRemovePrevents(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	moved, removed := cgrouptest.Make(t), cgrouptest.Make(t)
 	moved.Run(t, "sleep 60")
@@ -266,7 +265,7 @@ func TestRenewMovesAndRemovePrevents(t *testing.T) {
 func TestKillIsNowAndForGood(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	stop := here(t, dir)
+	stop := startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	g := cgrouptest.Make(t)
 	g.Run(t, "sleep 60")
@@ -280,7 +279,7 @@ func TestKillIsNowAndForGood(t *testing.T) {
 		g.Run(t, "sleep 60")
 		g.Until(t, 5*time.Second, "none", func(pids []int) bool { return len(pids) == 0 })
 		stop()
-		stop = here(t, dir)
+		stop = startInProcess(t, dir)
 	}
 	g.Gone(t)
 	await(t, "the entry to be dropped", func() bool {
@@ -298,7 +297,7 @@ func TestOnlyAMissedDeadlineIsWorthAWarning(t *testing.T) {
 	dir := t.TempDir()
 	cfg := config(dir)
 	cfg.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	stop := hereWith(t, cfg)
+	stop := startInProcessWith(t, cfg)
 	c, _ := connect(t, dir)
 	mustAdd(t, c, "killed", cgrouptest.Make(t), time.Minute)
 	if err := c.Kill(soon(t), "killed"); err != nil {
@@ -318,7 +317,7 @@ func TestOnlyAMissedDeadlineIsWorthAWarning(t *testing.T) {
 func TestDangerousCgroupsAreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	own := cgrouptest.Make(t)
 	for _, path := range []string{"", "/", "/tmp/x", cgroup.Root, cgroup.Root + "/pids", cgroup.Root + "/pids/", cgroup.Root + "/pids/..", cgroup.Root + "/pids/x/../..", "pids/x"} {
@@ -338,7 +337,8 @@ func TestDangerousCgroupsAreRefused(t *testing.T) {
 	s := NewServer(config(dir))
 	s.pid = own.Run(t, "sleep 60").Process.Pid
 	own.Await(t, 1)
-	if err := s.mayKill(own.Dir, 0); err == nil || !strings.Contains(err.Error(), "contains the machine's first process, the fence or its client") {
+	if err := s.checkSafeToKill(own.Dir, 0); err == nil ||
+		!strings.Contains(err.Error(), "contains the machine's first process, the fence or its client") {
 		t.Errorf("got %v, want the fence's own cgroup refused", err)
 	}
 }
@@ -346,7 +346,7 @@ func TestDangerousCgroupsAreRefused(t *testing.T) {
 func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	g := cgrouptest.Make(t)
 	g.Run(t, "sleep 60")
@@ -380,7 +380,7 @@ func TestOnlyRootIsServed(t *testing.T) {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	await(t, "health", func() bool { return c.Healthy() == nil })
 	socket := filepath.Join(dir, "s")
@@ -398,7 +398,7 @@ func TestOnlyRootIsServed(t *testing.T) {
 func TestSilentFenceIsToldAndSoIsItsReturn(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	cmd := process(t, dir)
+	cmd := startSubprocess(t, dir)
 	c, _ := connect(t, dir)
 	await(t, "health", func() bool { return c.Healthy() == nil })
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -422,7 +422,7 @@ func TestSilentFenceIsToldAndSoIsItsReturn(t *testing.T) {
 func TestOneFenceADirectoryAndLongPaths(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 40))
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	await(t, "health over a path too long for a socket", func() bool { return c.Healthy() == nil })
 	if err := NewServer(config(dir)).Run(context.Background()); err == nil || !strings.Contains(err.Error(), "another fence") {
@@ -433,7 +433,7 @@ func TestOneFenceADirectoryAndLongPaths(t *testing.T) {
 func TestNothingRunsOnAfterTheEnd(t *testing.T) {
 	before := runtime.NumGoroutine()
 	dir := t.TempDir()
-	stop := here(t, dir)
+	stop := startInProcess(t, dir)
 	c, leave := connect(t, dir)
 	g := cgrouptest.Make(t)
 	mustAdd(t, c, "ended", g, 50*time.Millisecond)

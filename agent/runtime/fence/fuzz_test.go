@@ -73,7 +73,7 @@ func FuzzRequests(f *testing.F) {
 		for client, said := range [][]byte{text, []byte(`{"seq":7,"op":"list"}` + "\n")} {
 			near, far := unixPair(t)
 			served := make(chan struct{})
-			go func() { defer close(served); s.client(context.Background(), far) }()
+			go func() { defer close(served); s.serveClient(context.Background(), far) }()
 			go func() {
 				_, _ = near.Write(said) // The server may close the connection before it has read everything.
 				_ = near.CloseWrite()
@@ -97,7 +97,7 @@ func FuzzRequests(f *testing.F) {
 }
 
 // FuzzAnswers sends arbitrary responses to a Client and then closes the connection. The client must report an error. It
-// must not forget the container whose deadline it holds, unless a response says "ended".
+// must keep its one entry, unless a response says "ended".
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"seq":1}` + "\n"))
 	f.Add([]byte(`{"seq":1,"error":"x","ended":true}` + "\n" + `{"seq":2,"lost":["held"],"trouble":"no disk"}` + "\n"))
@@ -106,11 +106,11 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c := New("none", slog.New(slog.DiscardHandler))
 		entry := Entry{ID: "held", Cgroup: "/sys/fs/cgroup/none/here", Deadline: time.Hour}
-		c.mu.held["held"] = &heldEntry{Entry: entry, added: true}
+		c.mu.entries["held"] = &clientEntry{Entry: entry, accepted: true}
 		waiting := make(chan response, 1)
 		c.mu.Lock()
 		c.queueLocked(request{Op: opList}, waiting)
-		c.addAgainLocked(c.mu.held["held"])
+		c.resendLocked(c.mu.entries["held"])
 		c.mu.Unlock()
 		near, far := net.Pipe()
 		go func() {
@@ -121,7 +121,8 @@ func FuzzAnswers(f *testing.F) {
 			t.Error("a connection ended without a reason")
 		}
 		near.Close()
-		if c.mu.held["held"] == nil && !bytes.Contains(bytes.ToLower(text), []byte(`ended`)) && !bytes.Contains(text, []byte(`\u`)) {
+		if c.mu.entries["held"] == nil && !bytes.Contains(bytes.ToLower(text), []byte(`ended`)) &&
+			!bytes.Contains(text, []byte(`\u`)) {
 			t.Errorf("%q made it drop its entry", text)
 		}
 		c.failCalls()

@@ -55,14 +55,14 @@ func config(dir string) ServerConfig {
 	return ServerConfig{Socket: filepath.Join(dir, "s"), StateDir: filepath.Join(dir, "state"), Log: slog.New(slog.DiscardHandler)}
 }
 
-// here runs a Server in the test's own process. The returned function stops the server, and may be called more than
-// once.
-func here(t *testing.T, dir string) (stop func()) {
+// startInProcess runs a Server in the test's own process. The returned function stops the server, and may be called
+// more than once.
+func startInProcess(t *testing.T, dir string) (stop func()) {
 	t.Helper()
-	return hereWith(t, config(dir))
+	return startInProcessWith(t, config(dir))
 }
 
-func hereWith(t *testing.T, cfg ServerConfig) (stop func()) {
+func startInProcessWith(t *testing.T, cfg ServerConfig) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -80,8 +80,8 @@ func hereWith(t *testing.T, cfg ServerConfig) (stop func()) {
 	return stop
 }
 
-// process runs a Server in a separate process, so that the test can kill or suspend it.
-func process(t *testing.T, dir string) *exec.Cmd {
+// startSubprocess runs a Server in a separate process, so that the test can kill or suspend it.
+func startSubprocess(t *testing.T, dir string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), beFence+"="+dir)

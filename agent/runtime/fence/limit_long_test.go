@@ -13,7 +13,7 @@ import (
 
 func TestEntriesAreBounded(t *testing.T) {
 	dir := t.TempDir()
-	here(t, dir)
+	startInProcess(t, dir)
 	c, _ := connect(t, dir)
 	g, short := cgrouptest.Make(t), cgrouptest.Make(t)
 	mustAdd(t, c, "short", short, time.Hour)

@@ -21,7 +21,7 @@ func TestDeadlineKillsOnASaturatedMachine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			process(t, dir)
+			startSubprocess(t, dir)
 			c, _ := connect(t, dir)
 			g := cgrouptest.Make(t)
 			e := mustAdd(t, c, "x", g, 3*time.Second)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// fifoPriority is the lowest real-time priority. It is enough to run before all processes without a real-time
-	// priority, which include all tasks.
+	// fifoPriority is the lowest real-time priority. It is enough to run ahead of all ordinary processes, and no task
+	// has a real-time priority.
 	fifoPriority = 1
 	niceness     = -20
 	oomScore     = "-999"
@@ -36,8 +36,10 @@ func Prioritise() error {
 }
 
 // raiseThreads gives every thread of the process real-time priority or, if that is refused, the highest ordinary
-// priority. It goes through the threads repeatedly, because new threads may appear meanwhile. It stops once all threads
-// already have the priority, because later threads inherit it from the thread that creates them.
+// priority.
+//
+// The Go runtime may start threads meanwhile, so raiseThreads repeats until a pass finds no thread to change. Threads
+// that start after that pass inherit the priority from the thread that creates them.
 func raiseThreads() error {
 	for range maxPasses {
 		threads, err := os.ReadDir("/proc/self/task")

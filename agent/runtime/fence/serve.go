@@ -73,7 +73,7 @@ func (s *Server) serve(ctx context.Context, l *net.UnixListener) error {
 			continue
 		}
 		started := g.TryGo(func() error {
-			s.client(ctx, conn)
+			s.serveClient(ctx, conn)
 			return nil
 		})
 		if !started {
@@ -106,7 +106,7 @@ func (r *responder) send(resp response) {
 	}
 }
 
-func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
+func (s *Server) serveClient(ctx context.Context, conn *net.UnixConn) {
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
@@ -154,11 +154,11 @@ func (s *Server) client(ctx context.Context, conn *net.UnixConn) {
 }
 
 // handle carries out any request other than a kill, and returns the response. A kill blocks until the processes have
-// exited, so Server.client runs each kill in its own goroutine.
-func (s *Server) handle(r request, peer int) response {
+// exited, so serveClient runs each kill in its own goroutine.
+func (s *Server) handle(r request, clientPID int) response {
 	switch r.Op {
 	case opAdd:
-		return s.reply(r, s.add(r.Entry, peer))
+		return s.reply(r, s.add(r.Entry, clientPID))
 	case opRemove:
 		return s.reply(r, s.remove(r.ID))
 	case opRenew:

@@ -42,25 +42,25 @@ type Server struct {
 	log   *slog.Logger
 	store *store
 	alarm *alarm
-	kills sync.WaitGroup // kills tracks the goroutines that kill a container, or that store the fact of a kill.
-	// stale signals that a deadline has changed and must be saved to disk. It has a buffer of one.
-	stale chan struct{}
+	kills sync.WaitGroup // kills tracks the goroutines that run keepKilling or storeKillMarker.
+	// dirty signals that a deadline has changed and must be saved to disk. It has a buffer of one.
+	dirty chan struct{}
 
-	// This mutex serialises changes to the state directory. Never acquire it while holding mu. A slow disk would then
-	// keep mu locked, and would delay the killing of containers, which needs mu.
-	files sync.Mutex
+	// filesMu serialises changes to the state directory. Never acquire it while holding mu. A slow disk would then keep
+	// mu locked and delay kills, which need mu.
+	filesMu sync.Mutex
 
 	mu struct {
 		sync.Mutex
 		entries map[string]*entry
-		armed   time.Duration // armed is the time at which the alarm fires, or 0 if the alarm is not set.
+		alarmAt time.Duration // alarmAt is the time at which the alarm fires, or 0 if the alarm is not set.
 		trouble error         // trouble is why the last file write or the setting of the alarm failed, or nil.
 	}
 }
 
 // NewServer makes a Server. It opens no file or socket; Run does that.
 func NewServer(cfg ServerConfig) *Server {
-	s := &Server{cfg: cfg, pid: os.Getpid(), log: cfg.Log, stale: make(chan struct{}, 1)}
+	s := &Server{cfg: cfg, pid: os.Getpid(), log: cfg.Log, dirty: make(chan struct{}, 1)}
 	s.mu.entries = make(map[string]*entry)
 	return s
 }
@@ -107,7 +107,7 @@ func (s *Server) load() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range entries {
-		if e.Deadline != endedDeadline {
+		if e.Deadline != killMarker {
 			e.Deadline = max(e.Deadline, Boottime()+startGrace)
 		}
 		s.mu.entries[e.ID] = newEntry(e)
@@ -119,7 +119,7 @@ func (s *Server) load() error {
 // armLocked makes sure that the alarm fires no later than t, which is a time since boot. It keeps an earlier alarm.
 func (s *Server) armLocked(t time.Duration) {
 	t = max(t, 1)
-	if s.mu.armed != 0 && s.mu.armed <= t {
+	if s.mu.alarmAt != 0 && s.mu.alarmAt <= t {
 		return
 	}
 	err := s.alarm.set(t)
@@ -131,7 +131,7 @@ func (s *Server) armLocked(t time.Duration) {
 		s.mu.trouble = fmt.Errorf("set its alarm: %w", err)
 		return
 	}
-	s.mu.armed = t
+	s.mu.alarmAt = t
 }
 
 // watch waits for the alarm, and starts to kill the processes of each entry whose deadline has passed.
@@ -150,26 +150,26 @@ func (s *Server) watch(ctx context.Context) error {
 				s.log.Warn("ending an attempt at its deadline",
 					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			}
-			s.kills.Go(func() { s.endEntry(ctx, e) })
-			// A separate goroutine records the kill on disk, so that a slow disk does not delay the kill.
-			s.kills.Go(func() { s.storeEnded(e) })
+			s.kills.Go(func() { s.keepKilling(ctx, e) })
+			// A separate goroutine writes the marker to disk, so that a slow disk does not delay the kill.
+			s.kills.Go(func() { s.storeKillMarker(e) })
 		}
 	}
 }
 
-// due returns the entries whose deadline has passed. It marks them as ending, so that each is returned only once. It
-// also sets the alarm for the next deadline.
+// due returns the entries whose deadline has passed. It sets their killStarted field, so that each is returned only
+// once. It also sets the alarm for the next deadline.
 func (s *Server) due() (now []*entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.armed = 0
+	s.mu.alarmAt = 0
 	var next time.Duration
 	clock := Boottime()
 	for _, e := range s.mu.entries {
 		switch {
-		case e.ending:
+		case e.killStarted:
 		case e.Deadline <= clock:
-			e.ending, e.endingSince = true, clock
+			e.killStarted, e.killStartedAt = true, clock
 			now = append(now, e)
 		case next == 0 || e.Deadline < next:
 			next = e.Deadline
@@ -189,17 +189,17 @@ func (s *Server) maintain(ctx context.Context) error {
 	var write <-chan time.Time // The channel is nil while there is nothing to write.
 	for {
 		select {
-		case <-s.stale:
+		case <-s.dirty:
 			if write == nil {
 				write = time.After(writeEvery)
 			}
 		case <-write:
 			write = nil
-			s.write(false)
+			s.flush(false)
 		case <-sweep.C:
 			s.sweep()
 		case <-ctx.Done():
-			s.write(true)
+			s.flush(true)
 			return nil
 		}
 	}

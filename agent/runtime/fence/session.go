@@ -16,27 +16,26 @@ import (
 
 const (
 	// redialFirst and redialLongest are the shortest and the longest pause between attempts to connect to the fence.
-	// The client must reconnect quickly after the fence restarts. The fence kills each container at a deadline, and the
-	// deadlines that it has stored may be out of date. It waits only startGrace for new ones before it enforces them.
+	// Both must be shorter than startGrace. A restarted fence waits only that long for renewed deadlines, and then
+	// enforces the possibly outdated deadlines in its files.
 	redialFirst   = 20 * time.Millisecond
 	redialLongest = 200 * time.Millisecond
 	// pingEvery is how often the client checks that the server responds.
 	pingEvery = time.Second
 	// silenceTimeout is how long the client waits for a response before it reconnects.
 	silenceTimeout = 3 * time.Second
-	// renewAhead decides when the client sends a container's new deadline. If the deadline that the server last
-	// confirmed is less than renewAhead away, the client sends the new deadline at once. Otherwise the new deadline
-	// goes out with the next request or ping, which saves waking the server's process just for the renewal.
-	renewAhead = 3 * pingEvery
+	// A renewal is sent at once if the container's last confirmed deadline is less than urgentWithin away. Any other
+	// renewal goes out with the next request or ping, which saves waking the fence process just for the renewal.
+	urgentWithin = 3 * pingEvery
 )
 
 var errSilent = fmt.Errorf("it has not responded for %s", silenceTimeout)
 
-// Run stays connected to the fence process until ctx ends. That process kills containers at their deadlines. After each
-// reconnect, Run sends the deadlines of all containers again. Requests made before Run starts wait for the connection.
-// Requests made after Run has returned fail.
+// Run keeps the client connected to the fence process until ctx ends. After each reconnection, Run sends the deadlines
+// of all containers again. Requests made before Run starts wait for the connection. Requests made after Run has
+// returned fail.
 //
-// If c is nil, Run just waits for ctx to end. It must not return earlier, because that would stop the agent.
+// If c is nil, Run just waits for ctx to end, because the agent shuts down as soon as Run returns.
 func (c *Client) Run(ctx context.Context) error {
 	if c == nil {
 		<-ctx.Done()
@@ -49,7 +48,7 @@ func (c *Client) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		if isNew := c.disconnected(err); isNew {
+		if isNew := c.setDisconnected(err); isNew {
 			c.log.Warn("no connection to the fence", "socket", c.path, "err", err)
 		}
 		if time.Since(began) > redialLongest {
@@ -121,7 +120,7 @@ func (c *Client) send(ctx context.Context, conn net.Conn, received <-chan struct
 	for {
 		select {
 		case <-c.wake:
-			if err := send(c.unsent()...); err != nil {
+			if err := send(c.takeUnsent()...); err != nil {
 				return err
 			}
 		case <-received:
@@ -130,7 +129,7 @@ func (c *Client) send(ctx context.Context, conn net.Conn, received <-chan struct
 			if time.Since(last) > silenceTimeout {
 				return errSilent
 			}
-			requests := c.unsent()
+			requests := c.takeUnsent()
 			// A ping is needed only if there are no other requests, because any response shows that the server works.
 			if len(requests) == 0 {
 				requests = []request{{Op: opRenew}}

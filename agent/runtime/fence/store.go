@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	bootFile  = "/proc/sys/kernel/random/boot_id"
-	lockFile  = "lock"
-	entryFile = ".entry" // The name of each entry's file ends with this suffix.
-	// deadlineDigits is the number of digits with which a cgroup's kill deadline is written to its file. The number is
-	// fixed, so that the deadline can be overwritten in place.
+	bootFile    = "/proc/sys/kernel/random/boot_id"
+	lockFile    = "lock"
+	entrySuffix = ".entry"
+	// deadlineDigits is the width of the zero-padded deadline in an entry's file. The width is fixed, so that the
+	// deadline can be overwritten in place.
 	deadlineDigits = 20
 )
 
-// store keeps the fence's entries in a directory, so that they survive a restart of the fence server. An entry names a
-// cgroup and the deadline at which its processes are killed. Each entry has one file with four lines: the deadline, the
-// boot id, the entry's id and the cgroup. The directory is meant to be on a tmpfs. The entries need not survive a
-// reboot, because a reboot leaves no processes to kill.
+// store keeps the fence's entries in a directory, so that they survive a restart of the fence process. Each entry has
+// one file with four lines: the deadline, the boot id, the entry's id and the cgroup.
+//
+// The directory is meant to be on a tmpfs. The entries need not survive a reboot, which leaves no processes to kill.
 type store struct {
 	dir  string
 	boot string
@@ -62,7 +62,7 @@ func (s *store) close() error { return s.lock.Close() }
 
 func (s *store) file(id string) string {
 	sum := sha256.Sum256([]byte(id))
-	return filepath.Join(s.dir, hex.EncodeToString(sum[:16])+entryFile)
+	return filepath.Join(s.dir, hex.EncodeToString(sum[:16])+entrySuffix)
 }
 
 // save writes e to its own file, completely or not at all.
@@ -103,7 +103,7 @@ func (s *store) load(log *slog.Logger) ([]Entry, error) {
 		switch {
 		case strings.HasSuffix(name, atomicfile.Suffix):
 			err = os.Remove(name)
-		case strings.HasSuffix(name, entryFile):
+		case strings.HasSuffix(name, entrySuffix):
 			var text []byte
 			var e Entry
 			var boot string

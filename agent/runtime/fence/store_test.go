@@ -37,7 +37,8 @@ func TestStoreGivesBackWhatIsOfThisBoot(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(s.file("old"), bytes.Replace(text, []byte(s.boot), []byte("another-boot"), 1), 0o600)
 	}
-	for name, text := range map[string]string{"broken" + entryFile: "half a li", "x" + entryFile + atomicfile.Suffix: "half", "mine": "not ours"} {
+	for name, text := range map[string]string{"broken" + entrySuffix: "half a li",
+		"x" + entrySuffix + atomicfile.Suffix: "half", "mine": "not ours"} {
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)
 		}
@@ -58,7 +59,7 @@ func TestStoreGivesBackWhatIsOfThisBoot(t *testing.T) {
 	if err != nil || !slices.Equal(got, []Entry{kept}) {
 		t.Errorf("got %v, %v, want %v", got, err, kept)
 	}
-	if !strings.Contains(said.String(), "broken"+entryFile) {
+	if !strings.Contains(said.String(), "broken"+entrySuffix) {
 		t.Errorf("got %q, want the name of the broken file", said.String())
 	}
 	left, _ := os.ReadDir(dir)
