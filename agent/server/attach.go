@@ -35,8 +35,8 @@ type Attempts interface {
 	Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error
 	// Signal sends a signal to a program.
 	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
-	// SendFiles receives and stores an attempt's input files, as a tar archive. It calls begin once the attempt is
-	// ready for the files. It then reads the archive piece by piece, calling next until next returns io.EOF.
+	// SendFiles receives an attempt's input files as a tar archive, and stores them. It calls begin once the attempt is
+	// ready for the files. It then reads the archive by calling next repeatedly, until next returns io.EOF.
 	//
 	// SendFiles passes on the errors of begin and next. It can also fail with files.ErrNotAwaited, files.ErrNeverReady,
 	// files.ErrReplaced, *files.Refused or files.ErrDiskFull.
@@ -47,17 +47,20 @@ type Attempts interface {
 	// container. If the attempt is about to run, Tunnel waits a few seconds for it. Tunnel can also return the errors
 	// of runtime.Tunneler.
 	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
-	// Use returns an attempt's activity meter. The meter records when clients use the attempt, so that the agent can
-	// tell when the attempt is idle. If the attempt is about to run, Use waits a few seconds for it.
+	// Use returns the meter that tracks when clients use an attempt, so that the agent can tell when the attempt is
+	// idle. If the attempt is about to run, Use waits a few seconds for it.
 	Use(ctx context.Context, tok task.AttemptID) (*use.Meter, error)
 }
 
-// These constants limit the input that clients send to programs.
+// These constants limit the standard input that clients send to programs. A piece is the input in one message.
 const (
-	maxPiece   = 32 << 10 // maxPiece limits the bytes in one piece of input.
-	maxAhead   = 8        // maxAhead limits how many unacknowledged pieces a client may have sent.
-	maxWriters = 1024     // maxWriters limits how many clients can resume their input after a reconnect.
-	maxName    = 64       // maxName is the maximum length in bytes of a client's name.
+	maxPieceBytes = 32 << 10
+	// maxUnackedPieces is how many pieces a client may send without waiting for an acknowledgement.
+	maxUnackedPieces = 8
+	// maxWriters limits how many clients' progress the server remembers. Only those clients can resume their input
+	// after a reconnect.
+	maxWriters         = 1024
+	maxWriterNameBytes = 64
 )
 
 // AttachServer passes input, signals and files from clients to running programs. It implements rpc.AttachServer, and
@@ -70,29 +73,29 @@ const (
 type AttachServer struct {
 	rpc.UnimplementedAttachServer
 	attempts Attempts
-	writers  *lru.Cache[writer, *progress]
+	writers  *lru.Cache[writerID, *inputProgress]
 	mu       sync.Mutex             // mu guards senders, and the adding of entries to writers.
 	senders  map[task.AttemptID]int // senders counts the running SendFiles calls of each attempt.
 }
 
-// writer identifies a client that sends input to one attempt. The client keeps this identity when it reconnects.
-type writer struct {
+// writerID identifies a client that sends input to one attempt. The client keeps this identity when it reconnects.
+type writerID struct {
 	tok  task.AttemptID
 	name string
 }
 
-// progress records how much of one client's input the program has received. A client can have several connections, but
-// only one of them may write to the program at a time. The field lock is the mutex for this. A connection acquires it
-// by sending a value to the channel.
-type progress struct {
-	lock  chan struct{}
-	taken int64
-	ended bool
+// inputProgress tracks how much of one client's input the program has received. All connections of the client share it.
+type inputProgress struct {
+	// lock is a mutex that lets only one of the client's connections write to the program at a time. A connection
+	// acquires it by sending a value.
+	lock       chan struct{}
+	received   int64 // received is the offset of the next byte that the program needs.
+	eofWritten bool
 }
 
 // NewAttach returns a server that gives clients access to the programs of the given attempts.
 func NewAttach(a Attempts) *AttachServer {
-	writers, err := lru.New[writer, *progress](maxWriters)
+	writers, err := lru.New[writerID, *inputProgress](maxWriters)
 	if err != nil {
 		panic(err) // lru.New fails only if the size is not positive.
 	}
@@ -114,12 +117,12 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 	case err := <-over:
 		return streamStatus(err)
 	}
-	w := writer{tok: wire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
-	if len(w.name) > maxName {
+	w := writerID{tok: wire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
+	if len(w.name) > maxWriterNameBytes {
 		return status.Errorf(codes.InvalidArgument,
-			"the writer's name has %d bytes, at most %d are possible", len(w.name), maxName)
+			"the writer's name has %d bytes, at most %d are possible", len(w.name), maxWriterNameBytes)
 	}
-	pieces := make(chan *ecsv1.InputData, maxAhead)
+	pieces := make(chan *ecsv1.InputData, maxUnackedPieces)
 	writing.Go(func() { over <- s.writePieces(ctx, w, pieces, stream.Send) })
 	for m := first; ; {
 		if err := s.dispatch(ctx, w.tok, m, pieces); err != nil {
@@ -139,15 +142,15 @@ func (s *AttachServer) dispatch(
 ) error {
 	switch m.GetKind().(type) {
 	case *ecsv1.AttachInput_Data:
-		if n := len(m.GetData().GetData()); n > maxPiece {
+		if n := len(m.GetData().GetData()); n > maxPieceBytes {
 			return status.Errorf(codes.InvalidArgument,
-				"the piece of input has %d bytes, at most %d are possible", n, maxPiece)
+				"the piece of input has %d bytes, at most %d are possible", n, maxPieceBytes)
 		}
 		select {
 		case pieces <- m.GetData():
 			return nil
 		default:
-			return status.Errorf(codes.InvalidArgument, "more than %d unacknowledged pieces of input", maxAhead)
+			return status.Errorf(codes.InvalidArgument, "more than %d unacknowledged pieces of input", maxUnackedPieces)
 		}
 	case *ecsv1.AttachInput_Resize:
 		size := m.GetResize()
@@ -164,7 +167,7 @@ func (s *AttachServer) dispatch(
 
 // writePieces writes the pieces to the program in order and acknowledges each piece.
 func (s *AttachServer) writePieces(
-	ctx context.Context, w writer, pieces <-chan *ecsv1.InputData, ack func(*ecsv1.AttachAck) error,
+	ctx context.Context, w writerID, pieces <-chan *ecsv1.InputData, ack func(*ecsv1.AttachAck) error,
 ) error {
 	p := s.progress(w)
 	// An earlier connection of the same client may still be writing, so this connection waits for the lock.
@@ -180,7 +183,7 @@ func (s *AttachServer) writePieces(
 			if err := s.writePiece(ctx, w.tok, p, piece); err != nil {
 				return err
 			}
-			if err := ack(&ecsv1.AttachAck{Taken: p.taken, Ended: p.ended}); err != nil {
+			if err := ack(&ecsv1.AttachAck{Taken: p.received, Ended: p.eofWritten}); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -191,31 +194,32 @@ func (s *AttachServer) writePieces(
 
 // writePiece writes a piece of input to the program, skipping the bytes that the program has already received.
 //
-// The piece's offset may also be greater than the number of bytes that the server has counted. That is not an error,
-// because a restart of the agent resets the count, and the program may have received the bytes before the restart.
-func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *progress, piece *ecsv1.InputData) error {
+// A piece may also begin beyond p.received. The gap is not an error: a restart of the agent resets p.received to 0, and
+// the program may have received the missing bytes before the restart.
+func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *inputProgress,
+	piece *ecsv1.InputData) error {
 	if piece.GetOffset() < 0 {
 		return status.Errorf(codes.InvalidArgument, "the input's offset is negative: %d", piece.GetOffset())
 	}
 	data := piece.GetData()
-	data = data[min(int64(len(data)), max(0, p.taken-piece.GetOffset())):]
-	eof := piece.GetEnd() && !p.ended
+	data = data[min(int64(len(data)), max(0, p.received-piece.GetOffset())):]
+	eof := piece.GetEnd() && !p.eofWritten
 	if len(data) > 0 || eof {
 		if err := s.attempts.Input(ctx, tok, data, eof); err != nil {
 			return attemptStatus(err)
 		}
 	}
-	p.taken = max(p.taken, piece.GetOffset()+int64(len(piece.GetData())))
-	p.ended = p.ended || eof
+	p.received = max(p.received, piece.GetOffset()+int64(len(piece.GetData())))
+	p.eofWritten = p.eofWritten || eof
 	return nil
 }
 
-func (s *AttachServer) progress(w writer) *progress {
+func (s *AttachServer) progress(w writerID) *inputProgress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p, ok := s.writers.Get(w)
 	if !ok {
-		p = &progress{lock: make(chan struct{}, 1)}
+		p = &inputProgress{lock: make(chan struct{}, 1)}
 		s.writers.Add(w, p)
 	}
 	return p

@@ -27,15 +27,15 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// program simulates a running program and records its input. A test can set the field full to make the program stop
+// program simulates a running program and records its input. A test can set the field unblock to make the program stop
 // reading.
 type program struct {
 	tunnel  io.ReadWriteCloser
 	mu      sync.Mutex
 	read    strings.Builder
 	ends    int
-	happens []string      // happens records the resizes and signals.
-	full    chan struct{} // If full is not nil, Input blocks until full is closed.
+	events  []string      // events records the resizes and signals.
+	unblock chan struct{} // If unblock is not nil, Input blocks until it is closed.
 	waiting chan struct{} // waiting receives a value from each Input call that blocks.
 	fails   error
 }
@@ -45,15 +45,15 @@ func (p *program) Input(ctx context.Context, got task.AttemptID, b []byte, eof b
 		return fmt.Errorf("attempt %d: %w", got.Attempt, server.ErrNoAttempt)
 	}
 	p.mu.Lock()
-	full, fails := p.full, p.fails
+	unblock, fails := p.unblock, p.fails
 	p.mu.Unlock()
 	if fails != nil {
 		return fails
 	}
-	if full != nil {
+	if unblock != nil {
 		p.waiting <- struct{}{}
 		select {
-		case <-full:
+		case <-unblock:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -70,7 +70,7 @@ func (p *program) Input(ctx context.Context, got task.AttemptID, b []byte, eof b
 func (p *program) Resize(_ context.Context, _ task.AttemptID, rows, cols uint16) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.happens = append(p.happens, fmt.Sprintf("%dx%d", rows, cols))
+	p.events = append(p.events, fmt.Sprintf("%dx%d", rows, cols))
 	return nil
 }
 
@@ -80,7 +80,7 @@ func (p *program) Signal(_ context.Context, got task.AttemptID, s syscall.Signal
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.happens = append(p.happens, s.String())
+	p.events = append(p.events, s.String())
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (p *program) SendFiles(ctx context.Context, got task.AttemptID, begin func(
 func (p *program) state() (read string, ends int, happened string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.read.String(), p.ends, strings.Join(p.happens, " ")
+	return p.read.String(), p.ends, strings.Join(p.events, " ")
 }
 
 // attachable starts an attach server for the program p and returns a client of that server.
@@ -227,7 +227,7 @@ func TestInputIsTakenInOrderAndAcknowledged(t *testing.T) {
 }
 
 func TestWriterThatComesBackDoublesNothing(t *testing.T) {
-	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 9)}
+	p := &program{unblock: make(chan struct{}), waiting: make(chan struct{}, 9)}
 	c := attachable(t, p)
 	ctx, drop := context.WithCancel(t.Context())
 	first := attach(ctx, t, c, attemptMessage(), "w")
@@ -235,7 +235,7 @@ func TestWriterThatComesBackDoublesNothing(t *testing.T) {
 	<-p.waiting
 	drop()
 	p.mu.Lock()
-	p.full = nil
+	p.unblock = nil
 	p.mu.Unlock()
 	second := attach(t.Context(), t, c, attemptMessage(), "w")
 	second.send(0, "not taken", false)
@@ -255,7 +255,7 @@ func TestWriterThatComesBackDoublesNothing(t *testing.T) {
 }
 
 func TestSignalsPassByInputThatIsNotRead(t *testing.T) {
-	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 9)}
+	p := &program{unblock: make(chan struct{}), waiting: make(chan struct{}, 9)}
 	a := attach(t.Context(), t, attachable(t, p), attemptMessage(), "w")
 	a.send(0, "x", false)
 	<-p.waiting
@@ -274,7 +274,7 @@ func TestSignalsPassByInputThatIsNotRead(t *testing.T) {
 			t.Fatalf("got %q, want the size and the signal while the program does not read", got)
 		}
 	}
-	close(p.full)
+	close(p.unblock)
 	a.acked(1, false)
 }
 
@@ -315,7 +315,7 @@ func TestAttachSaysWhyItFails(t *testing.T) {
 }
 
 func TestWriterMayNotRunAhead(t *testing.T) {
-	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 1)}
+	p := &program{unblock: make(chan struct{}), waiting: make(chan struct{}, 1)}
 	a := attach(t.Context(), t, attachable(t, p), attemptMessage(), "w")
 	for range 12 {
 		// Send may fail, because the server may already have ended the stream.

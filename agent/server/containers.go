@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// measureFor is the interval over which CPU use is measured, as in `docker stats`. The kernel enforces a CPU limit
-	// in much shorter periods, so its throttling averages out over this interval.
-	measureFor = time.Second
-	// statsWithin is how long takeSamples may wait for the container engine, for all containers together.
-	statsWithin = time.Second
+	// cpuInterval is the time over which CPU use is measured, as in `docker stats`. The kernel enforces a CPU limit in
+	// much shorter periods, so its throttling averages out over this time.
+	cpuInterval = time.Second
+	// statsTimeout is how long takeSamples may wait for the container engine, for all containers together.
+	statsTimeout = time.Second
 )
 
 // Program describes an attempt whose program is running.
@@ -63,7 +63,7 @@ func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecs
 	if err != nil || len(first) == 0 {
 		return response, err
 	}
-	if err := wait.Sleep(ctx, measureFor); err != nil {
+	if err := wait.Sleep(ctx, cpuInterval); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
 	second, err := s.takeSamples(ctx, q.GetOnly())
@@ -90,14 +90,14 @@ func (s *Containers) List(ctx context.Context, q *ecsv1.ContainersRequest) (*ecs
 }
 
 // takeSamples reads the resource use of all containers. If the parameter "only" names an attempt, it reads just that
-// attempt's container. Each call also starts measuring the containers' files in the background, so that the next call
-// can report a more recent disk use.
+// attempt's container. Each call also starts measuring the containers' disk use in the background, so that the next
+// call can report a newer value.
 func (s *Containers) takeSamples(ctx context.Context, only *ecsv1.Token) (map[task.AttemptID]sample, error) {
 	programs, err := s.running()
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	ctx, cancel := context.WithTimeout(ctx, statsWithin)
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	samples := make(map[task.AttemptID]sample)
 	for id, p := range programs {

@@ -15,8 +15,8 @@ type Downloads struct {
 	awaited func() map[task.AttemptID]task.Download
 }
 
-// NewDownloads returns a server that lists image downloads. The server calls awaited to get the download that each
-// attempt is waiting for.
+// NewDownloads returns a server that lists image downloads. The function awaited must return, for each attempt, the
+// download that the attempt is waiting for.
 func NewDownloads(awaited func() map[task.AttemptID]task.Download) *Downloads {
 	return &Downloads{awaited: awaited}
 }

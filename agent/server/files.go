@@ -29,14 +29,14 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 		return err
 	}
 	id := wire.ToAttemptID(first.GetToken())
-	others := s.countSender(id, 1)
-	defer s.countSender(id, -1)
+	others := s.addSenders(id, 1)
+	defer s.addSenders(id, -1)
 	if first.GetYields() && others > 0 {
 		return status.Error(codes.Aborted, files.ErrReplaced.Error())
 	}
 	begin := func() error { return stream.SendHeader(metadata.MD{}) }
 	ctx := stream.Context()
-	err = s.attempts.SendFiles(ctx, id, begin, pieces(ctx, stream))
+	err = s.attempts.SendFiles(ctx, id, begin, pieceReader(ctx, stream))
 	var refused *files.Refused
 	switch {
 	case err == nil:
@@ -55,37 +55,38 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	return attemptStatus(err)
 }
 
-// FilesUnavailable ends an attempt that waits for input files which the object store can't deliver now. It does nothing
-// while a client sends the files, or if the attempt has them already.
+// FilesUnavailable ends an attempt because the object store can't deliver the attempt's input files now. It does
+// nothing while a client is sending the files, or if the attempt already has them.
 func (s *AttachServer) FilesUnavailable(
 	ctx context.Context, token *ecsv1.Token,
 ) (*ecsv1.FilesUnavailableAnswer, error) {
 	id := wire.ToAttemptID(token)
-	others := s.countSender(id, 1)
-	defer s.countSender(id, -1)
+	others := s.addSenders(id, 1)
+	defer s.addSenders(id, -1)
 	if others == 0 {
 		begin := func() error { return nil }
 		next := func(context.Context) ([]byte, error) { return nil, files.ErrStoreFails }
-		// This upload fails on purpose, which ends the attempt. The leader learns of that from the attempt's result.
+		// Simulate a failed transfer, which ends the attempt. The leader learns of that from the attempt's result.
 		_ = s.attempts.SendFiles(ctx, id, begin, next)
 	}
 	return &ecsv1.FilesUnavailableAnswer{}, nil
 }
 
-// countSender adds change to the number of calls that are sending files to an attempt. It returns the previous number.
-func (s *AttachServer) countSender(id task.AttemptID, change int) int {
+// addSenders adds delta to the number of calls that are sending files to an attempt. It returns the previous number.
+func (s *AttachServer) addSenders(id task.AttemptID, delta int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.senders[id]
-	s.senders[id] += change
+	s.senders[id] += delta
 	if s.senders[id] == 0 {
 		delete(s.senders, id)
 	}
 	return before
 }
 
-// pieces returns a function that reads the tar archive of a task's input files from the stream, one piece per call.
-func pieces(
+// pieceReader returns a function that reads the tar archive of a task's input files from the stream, one message per
+// call.
+func pieceReader(
 	streamCtx context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored],
 ) func(context.Context) ([]byte, error) {
 	received, over := make(chan *ecsv1.FilesPiece), make(chan error, 1)

@@ -21,8 +21,8 @@ type Grants interface {
 }
 
 // Guard decides who may make which requests to an agent's gRPC server. Control nodes may make all requests. Other
-// agents normally may make none. When this node leaves the cluster, other agents take over its stored task output, and
-// each of them may read the output that was assigned to it.
+// agents may make none, unless this node is leaving the cluster. The leader then assigns this node's task output to
+// other agents, and each of them may read the output that was assigned to it.
 type Guard struct {
 	// Peer returns the identity in the caller's certificate.
 	Peer   func(context.Context) (pki.Identity, error)
@@ -39,9 +39,9 @@ func (g *Guard) Unary() grpc.UnaryServerInterceptor {
 	}
 }
 
-// Stream returns an interceptor that allows streaming calls only from control nodes, with one exception. Calls of
-// Server.Read, which sends an attempt's stdout or stderr, always pass. Server.Read checks the calling node itself,
-// because the permission depends on the requested attempt.
+// Stream returns an interceptor that allows streaming calls only from control nodes. The exception is Server.Read,
+// which sends an attempt's stdout or stderr. That method checks the calling node itself, because the permission depends
+// on the requested attempt.
 func (g *Guard) Stream() grpc.StreamServerInterceptor {
 	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		if info.FullMethod != rpc.Output_Read_FullMethodName {
@@ -65,8 +65,8 @@ func (g *Guard) Control(ctx context.Context) error {
 	return nil
 }
 
-// read returns an error unless the node that makes the request may read the attempt's stdout and stderr.
-func (g *Guard) read(ctx context.Context, tok task.AttemptID) error {
+// checkRead returns an error unless the calling node may read the attempt's stdout and stderr.
+func (g *Guard) checkRead(ctx context.Context, tok task.AttemptID) error {
 	peer, err := g.peer(ctx)
 	switch {
 	case err != nil:

@@ -16,8 +16,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// granted is a fake server.Grants. The string is the name of the only node that may read output, and that node may read
-// only the output of the attempt tok.
+// granted is a fake server.Grants. The string names the only node that may read output. That node may read only the
+// output of tok, the attempt that all tests use.
 type granted string
 
 func (g granted) MayRead(_ context.Context, node string, asked task.AttemptID) error {

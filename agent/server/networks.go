@@ -15,8 +15,8 @@ import (
 // HostLists gives access to the host allowlists of a node's attempts.
 type HostLists interface {
 	// AwaitHosts waits until an attempt's allowlist has at least the given version, and older lists no longer apply. It
-	// returns the hosts that the attempt has tried to reach and was denied. If the attempt has not been assigned to the
-	// node yet, AwaitHosts waits for the assignment too. It fails when the attempt or ctx has ended.
+	// returns the hosts to which the attempt was denied access. If the attempt has not been assigned to the node yet,
+	// AwaitHosts waits for the assignment too. It fails when the attempt or ctx has ended.
 	AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error)
 }
 
@@ -29,8 +29,8 @@ type Networks struct {
 // NewNetworks returns a server through which control nodes wait for a new allowlist to take effect.
 func NewNetworks(lists HostLists) *Networks { return &Networks{lists: lists} }
 
-// Await waits until the requested version of an attempt's host allowlist is in effect. It returns the hosts that the
-// attempt has tried to reach and was denied.
+// Await waits until the requested version of an attempt's host allowlist is in effect. It returns the hosts to which
+// the attempt was denied access.
 func (s *Networks) Await(ctx context.Context, q *ecsv1.NetworkRequest) (*ecsv1.NetworkAnswer, error) {
 	refused, err := s.lists.AwaitHosts(ctx, wire.ToAttemptID(q.GetToken()), q.GetHostsVersion())
 	switch {

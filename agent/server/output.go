@@ -36,14 +36,15 @@ type Server struct {
 	guard *Guard
 }
 
-// New returns a server for the task output that s stores on disk. The guard decides which clients may read. If it is
-// nil, all may.
+// New returns a server for the task output in the spool s. The guard decides which clients may read. If guard is nil,
+// every client may read.
 func New(s *spool.Spool, guard *Guard) *Server { return &Server{spool: s, guard: guard} }
 
-// Read sends one output stream of a finished or running attempt, in chunks of at most 32 KiB. If the request sets
-// Follow, Read continues until the output stream ends. The node stores only a limited amount of each attempt's output.
-// If the request sets Attached, the client also receives the output beyond that limit, as the program writes it. Read
-// returns at once when the client disconnects.
+// Read sends one output stream of a finished or running attempt, in chunks of at most 32 KiB. It returns at once when
+// the client disconnects. The request has two options for a running attempt:
+//   - With Follow, Read continues until the output stream ends.
+//   - With Attached, Read also sends the output that exceeds the node's storage limit for the attempt, as the program
+//     writes it.
 func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 	tok := task.AttemptID{
 		Task:    task.ID(q.GetToken().GetTask()),
@@ -51,7 +52,7 @@ func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv
 		Epoch:   q.GetToken().GetEpoch(),
 	}
 	if s.guard != nil {
-		if err := s.guard.read(to.Context(), tok); err != nil {
+		if err := s.guard.checkRead(to.Context(), tok); err != nil {
 			return err
 		}
 	}

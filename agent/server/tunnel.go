@@ -16,8 +16,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// tunnelPiece is the maximum number of data bytes in one message to a control node.
-const tunnelPiece = 64 << 10
+// maxTunnelPieceBytes is the maximum number of data bytes in one message to a control node.
+const maxTunnelPieceBytes = 64 << 10
 
 type tunnelStream = grpc.BidiStreamingServer[ecsv1.TunnelPiece, ecsv1.TunnelPiece]
 
@@ -35,9 +35,9 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		// Record that the sandbox is in use before opening the tunnel. The agent may be saving an idle sandbox in order
-		// to pause it. The sandbox is frozen meanwhile, which would hold up the tunnel. meter.Begin cancels such a
-		// pause.
+		// Mark the sandbox as in use before opening the tunnel, because meter.Begin cancels a pause that is in
+		// progress. The agent freezes an idle sandbox while it saves the sandbox for a pause, and that would block the
+		// tunnel.
 		endUse := meter.Begin()
 		defer endUse()
 	}
@@ -54,7 +54,7 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		helper.Close()
 	})
 	passing.Go(func() { passToHelper(ctx, first, stream, helper) })
-	buf := make([]byte, tunnelPiece)
+	buf := make([]byte, maxTunnelPieceBytes)
 	for {
 		n, err := helper.Read(buf)
 		if n > 0 {
@@ -71,9 +71,9 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 	}
 }
 
-// passToHelper writes the data of m, and of all further messages on the stream, to ecs-helper. It stops at an error
-// without reporting it. No report is needed, because AttachServer.Tunnel reads from ecs-helper at the same time, and
-// notices by itself when the connection to ecs-helper or the stream is broken.
+// passToHelper writes the data of m, and of all further messages on the stream, to ecs-helper. It stops silently at an
+// error. AttachServer.Tunnel reads from ecs-helper concurrently, and notices by itself if the stream or the connection
+// to ecs-helper is broken.
 func passToHelper(ctx context.Context, m *ecsv1.TunnelPiece, stream tunnelStream, helper io.Writer) {
 	received, over := make(chan *ecsv1.TunnelPiece), make(chan error, 1)
 	go wait.Forward(ctx, stream.Recv, received, over)

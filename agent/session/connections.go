@@ -30,8 +30,8 @@ func newConnections(dial func(context.Context, string) (*grpc.ClientConn, error)
 	return &connections{dial: dial, to: map[string]*connection{}}
 }
 
-// keep connects to these control nodes and closes all other connections. It leaves failed ones
-// alone: a dead node would otherwise be dialled before every visit to another one.
+// keep connects to these control nodes and closes all other connections. It leaves failed ones alone: a dead node would
+// otherwise be dialled before every session with another node.
 func (cs *connections) keep(ctx context.Context, addrs []string) {
 	for addr := range cs.to {
 		if !slices.Contains(addrs, addr) {
@@ -40,7 +40,7 @@ func (cs *connections) keep(ctx context.Context, addrs []string) {
 	}
 	for _, addr := range addrs {
 		if c := cs.to[addr]; c == nil || c.GetState() == connectivity.Idle {
-			_, _ = cs.get(ctx, addr) // a visit reports the error
+			_, _ = cs.get(ctx, addr) // runSession reports the error
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (l *lookout) expectAnswer() {
 	l.quiet.Reset(silence)
 }
 
-// run returns why the session should end: a *replaced, errStuck, or the error of ctx.
+// run returns why the session should end: a *leaderChangedError, errStuck, or the error of ctx.
 func (l *lookout) run(ctx context.Context) error {
 	reconnect := time.NewTicker(reconnectEvery/2 + rand.N(reconnectEvery/2))
 	defer reconnect.Stop()
@@ -95,7 +95,7 @@ func (l *lookout) search(ctx context.Context) error {
 		switch left := stuckAfter - time.Since(began); {
 		case leader == "" || l.heard.Load():
 		case leader != l.addr:
-			return &replaced{by: leader}
+			return &leaderChangedError{by: leader}
 		case l.registering.Load():
 			pause *= 2
 		case left > 0:

@@ -27,36 +27,39 @@ import (
 	"ecs/internal/wait"
 )
 
-// These errors are the reasons why a session ends. Any other error comes from the connection.
+// These errors, and the three error types below, are the reasons for which the agent ends a session. Other errors
+// normally come from the connection.
 var (
-	errSilent      = errors.New("no response in time")
-	errUnreachable = errors.New("no connection in time")
-	errOldTerm     = errors.New("it belongs to an earlier term")
-	errNewTerm     = errors.New("the term has changed")
-	errChanged     = errors.New("the description of the node in its Hello is outdated")
-	errOtherEpoch  = errors.New("the leader knows a registration that the Hello did not name")
-	errStuck       = errors.New("no response in time, although the other control nodes hear from it")
-	errVoid        = errors.New("the lease lapsed")
-	errExpired     = errors.New("the leader reports that the lease is over")
-	errSaidGoodbye = errors.New("said goodbye")
-	errUnexpected  = errors.New("unexpected response")
+	errSilent       = errors.New("no response in time")
+	errUnreachable  = errors.New("no connection in time")
+	errOldTerm      = errors.New("it belongs to an earlier term")
+	errNewTerm      = errors.New("the term has changed")
+	errNodeChanged  = errors.New("the description of the node in its Hello is outdated")
+	errOtherEpoch   = errors.New("the leader knows a registration that the Hello did not name")
+	errStuck        = errors.New("no response in time, although the other control nodes hear from it")
+	errLeaseLapsed  = errors.New("the lease lapsed")
+	errLeaseRevoked = errors.New("the leader reports that the lease is over")
+	errSaidGoodbye  = errors.New("said goodbye")
+	errUnexpected   = errors.New("unexpected response")
 )
 
-// redirected means that the contacted control node is not the leader. addr is the leader's address, or empty if there
-// is no leader.
-type redirected struct{ addr string }
+// redirectError means that the contacted control node is not the leader. addr is the leader's address, or empty if
+// there is no leader.
+type redirectError struct{ addr string }
 
-func (r *redirected) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
+func (r *redirectError) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
 
-// replaced means that the contacted control node does not respond, and another one is now the leader.
-type replaced struct{ by string }
+// leaderChangedError means that the contacted control node does not respond, and another one is now the leader.
+type leaderChangedError struct{ by string }
 
-func (r *replaced) Error() string { return fmt.Sprintf("no response in time, and %s leads now", r.by) }
+func (r *leaderChangedError) Error() string {
+	return fmt.Sprintf("no response in time, and %s leads now", r.by)
+}
 
-// refused means that the leader has refused to register this node.
-type refused struct{ reason string }
+// refusedError means that the leader has refused to register this node.
+type refusedError struct{ reason string }
 
-func (r *refused) Error() string { return "refused: " + r.reason }
+func (r *refusedError) Error() string { return "refused: " + r.reason }
 
 // Attempts starts, stops and tracks the attempts on this node. The agent's supervisor implements it. The methods fail
 // only after the supervisor has stopped.
@@ -70,17 +73,17 @@ type Attempts interface {
 	// not nil, it also replaces the HTTP headers that the agent adds to the attempt's requests. SetHosts does not wait
 	// for the changes to take effect.
 	SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error
-	// Answered handles the leader's acknowledgement of an attempt's status report. final means that the report was
-	// about the attempt's end. stale means that the leader no longer needs this attempt.
+	// Answered handles the leader's acknowledgement of an attempt's status report. The parameter final is true if the
+	// report was about the attempt's end. The parameter stale is true if the leader no longer needs the attempt.
 	Answered(id task.AttemptID, final, stale bool) error
-	// Unsettled returns the running attempts, and the attempts whose result the leader has not acknowledged. If
-	// awaitAbandoned is set, it first waits for the end of all abandoned attempts. These are attempts that the agent is
-	// killing without reporting a result.
+	// Unsettled returns the running attempts, and the attempts whose result the leader has not acknowledged.
+	//
+	// It leaves out abandoned attempts, which the agent is killing without reporting a result. If awaitAbandoned is
+	// set, Unsettled first waits until those attempts have ended.
 	Unsettled(ctx context.Context, awaitAbandoned bool) ([]Unsettled, error)
 }
 
-// Config holds the means to reach the leader, and the parts of the agent that exchange messages with the leader. For
-// the fields Controls, Dial, Now and Leave, see the fields of the same names in agent.Config.
+// Config holds the dependencies of a Session. The fields Controls, Dial, Now and Leave are documented in agent.Config.
 type Config struct {
 	Controls func() (addrs []string, changed <-chan struct{})
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
@@ -106,23 +109,26 @@ type Config struct {
 // Session keeps this node connected to the leader. It finds the leader, and registers the node or resumes the node's
 // earlier registration. It starts again when the connection breaks.
 type Session struct {
-	cfg      Config
-	farewell chan struct{}                // farewell is closed by the Goodbye method.
-	current  atomic.Pointer[leaderStream] // current is the open stream to the leader, or nil.
+	cfg              Config
+	goodbyeRequested chan struct{}                // goodbyeRequested is closed by Goodbye.
+	current          atomic.Pointer[leaderStream] // current is the open stream to the leader, or nil.
 
-	// The following fields need no lock, because only one goroutine uses them at a time. That is the goroutine of Run,
-	// with one exception. During a session, Run leaves conns to the lookout, which watches for a silent leader.
+	// The following fields need no lock, because only one goroutine uses each of them at a time. Normally that is the
+	// goroutine of Run. During a session, conns is used only by the goroutine that watches for an unresponsive leader
+	// (see lookout).
 	conns   *connections
 	targets targets
-	newest  uint64 // newest is the highest Raft term that this node has seen.
-	epoch   uint64 // epoch is the number of this node's latest registration, even if that registration has expired.
-	leader  string // leader is the address of the control node with which this node last had a session.
+	// highestTerm is the highest Raft term that this node has seen.
+	highestTerm uint64
+	epoch       uint64 // epoch is the number of this node's latest registration, even if that registration has expired.
+	leader      string // leader is the address of the control node with which this node last had a session.
 }
 
 // New returns a Session that is not connected. Run connects it.
 func New(cfg Config) *Session {
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	return &Session{cfg: cfg, farewell: make(chan struct{}), conns: newConnections(cfg.Dial), targets: newTargets(random)}
+	return &Session{cfg: cfg, goodbyeRequested: make(chan struct{}),
+		conns: newConnections(cfg.Dial), targets: newTargets(random)}
 }
 
 // Leader returns the address and the term of the leader, or false if no session is open.
@@ -135,17 +141,17 @@ func (s *Session) Leader() (addr string, term uint64, connected bool) {
 
 // Goodbye tells the leader that all attempts have ended and that the node gives up its lease. Run returns once the
 // leader has responded. Goodbye does not block, and may be called only once.
-func (s *Session) Goodbye() { close(s.farewell) }
+func (s *Session) Goodbye() { close(s.goodbyeRequested) }
 
 // Run keeps a session open until ctx ends, or until the leader has responded to Goodbye.
 func (s *Session) Run(ctx context.Context) {
 	defer s.conns.keep(ctx, nil)
 	for ctx.Err() == nil {
-		addr := s.choose(ctx)
+		addr := s.nextControlNode(ctx)
 		if addr == "" {
 			continue // Either ctx has ended, or the list of control nodes has changed.
 		}
-		err := s.visit(ctx, addr)
+		err := s.runSession(ctx, addr)
 		if ctx.Err() != nil || errors.Is(err, errSaidGoodbye) {
 			return
 		}
@@ -153,9 +159,10 @@ func (s *Session) Run(ctx context.Context) {
 	}
 }
 
-// choose returns the address of the next control node to try. It may first pause, to space out retries. If no control
-// node is known, choose waits until the list of control nodes changes. It then returns "", and must be called again.
-func (s *Session) choose(ctx context.Context) string {
+// nextControlNode returns the address of the next control node to try. It may first pause, to space out retries. If no
+// control node is known, it waits until the list of control nodes changes. It then returns "", and must be called
+// again.
+func (s *Session) nextControlNode(ctx context.Context) string {
 	addrs, changed := s.cfg.Controls()
 	if len(addrs) == 0 && s.leader != "" {
 		// The agent has discovered no control node through gossip, so it tries the last known leader.
@@ -173,7 +180,8 @@ func (s *Session) choose(ctx context.Context) string {
 	return addr
 }
 
-// maxWarnings is how many consecutive failures are logged as warnings. Further failures are logged at debug level.
+// maxWarnings limits the noise in the log. After more than maxWarnings consecutive failures, further failures are
+// logged at debug level instead of as warnings.
 const maxWarnings = 10
 
 // handleFailure decides which control node to try next after a session has ended with err.
@@ -182,9 +190,9 @@ const maxWarnings = 10
 // do harm: if the leader stepped down because it was overloaded, handshakes from all agents would add to its load.
 func (s *Session) handleFailure(addr string, err error) {
 	now := time.Now()
-	var redirect *redirected
-	var refusal *refused
-	var successor *replaced
+	var redirect *redirectError
+	var refusal *refusedError
+	var successor *leaderChangedError
 	log := s.cfg.Log.With("control", addr, "err", err)
 	say := log.Warn
 	if s.targets.fails > maxWarnings {
@@ -197,10 +205,10 @@ func (s *Session) handleFailure(addr string, err error) {
 	case errors.As(err, &refusal):
 		log.Error("registration refused")
 		s.targets.refused()
-	case errors.Is(err, errExpired), errors.Is(err, errVoid), errors.Is(err, errNewTerm):
+	case errors.Is(err, errLeaseRevoked), errors.Is(err, errLeaseLapsed), errors.Is(err, errNewTerm):
 		say("the session with the leader ended")
 		s.targets.again(addr, now)
-	case errors.Is(err, errChanged), errors.Is(err, errOtherEpoch):
+	case errors.Is(err, errNodeChanged), errors.Is(err, errOtherEpoch):
 		s.targets.again(addr, now)
 	case errors.Is(err, errStuck):
 		say("the connection to the leader is stuck")
@@ -223,18 +231,19 @@ func (s *Session) handleFailure(addr string, err error) {
 	}
 }
 
-// visit runs one session with a control node, and returns the reason why the session ended.
-func (s *Session) visit(ctx context.Context, addr string) error {
-	epoch, void := s.cfg.Lease.Begin()
-	// epoch numbers the node's registration with the leader. If it is 0, there is no registration to resume, and the
-	// node registers anew. The node must then first wait until the attempts that it is killing have ended. It leaves
-	// them out of the list that it sends to the leader, and the leader assumes that unlisted attempts have ended.
+// runSession runs one session with a control node, and returns the reason why the session ended.
+func (s *Session) runSession(ctx context.Context, addr string) error {
+	epoch, leaseLapsed := s.cfg.Lease.Begin()
+	// epoch is the number of the registration to resume, or 0 if the node must register anew. Before a new
+	// registration, wait until the attempts that the agent is killing have ended. They are missing from the list that
+	// is sent to the leader, and the leader assumes that unlisted attempts have ended.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err
 	}
-	if wait.IsClosed(void) {
-		return errVoid // The node's lease expired while Unsettled was waiting, so the list of attempts is outdated.
+	if wait.IsClosed(leaseLapsed) {
+		// A lease lapsed while Unsettled was waiting, so the list of attempts is outdated.
+		return errLeaseLapsed
 	}
 	conn, err := s.conns.get(ctx, addr)
 	if err != nil {
@@ -246,9 +255,11 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 	defer looking.Wait()
 	defer cancel(nil)
 	looking.Go(func() { cancel(look.run(ctx)) })
-	l := &leaderStream{lookout: look, ctx: ctx, cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, epoch: s.epoch, addr: addr, void: void, cancel: cancel, awaitTurn: s.awaitTurn}
+	l := &leaderStream{lookout: look, ctx: ctx, cfg: &s.cfg, targets: &s.targets,
+		goodbyeRequested: s.goodbyeRequested, term: s.highestTerm, epoch: s.epoch, addr: addr,
+		leaseLapsed: leaseLapsed, cancel: cancel, awaitTurn: s.awaitTurn}
 	err = l.open(ctx, conn, epoch, running)
-	s.newest, s.epoch = l.term, l.epoch
+	s.highestTerm, s.epoch = l.term, l.epoch
 	if err == nil {
 		s.leader = addr
 		s.current.Store(l)
@@ -261,9 +272,9 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 	return err
 }
 
-// broken replaces io.EOF with a more helpful error, because io.EOF means that the control node has closed the stream.
-// It returns other errors unchanged.
-func broken(err error) error {
+// explainEOF replaces io.EOF with an error that says that the control node has closed the stream. It returns other
+// errors unchanged.
+func explainEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errors.New("the control node ended the session")
 	}

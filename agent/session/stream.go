@@ -26,36 +26,38 @@ import (
 const (
 	// openTimeout limits how long the agent may take to open a stream to a control node.
 	openTimeout = time.Second
-	// helloTimeout limits the wait for the leader's response to the agent's first message (the Hello). The response
-	// grants a lease that counts from when the Hello was sent. After this timeout, that lease would already be used up.
+	// helloTimeout limits the wait for the leader's response to the Hello, the agent's first message. A later response
+	// would be useless: it grants a lease that starts when the Hello was sent, and the agent gives up a lease
+	// task.FenceAhead before it expires.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
 // leaderStream holds the state of one gRPC stream to the control node that the agent believes to be the leader.
 type leaderStream struct {
-	cfg       *Config
-	targets   *targets
-	farewell  <-chan struct{}
-	addr      string
-	void      <-chan struct{} // void is closed when a lease on this node is lost. The stream must then end.
-	ctx       context.Context // ctx ends together with the stream.
-	cancel    context.CancelCauseFunc
-	awaitTurn func(context.Context, task.AttemptID) error
-	client    rpc.SessionsClient
-	stream    rpc.Sessions_SessionClient
-	// epoch is the number that the node got when it last registered with the leader. It is updated from the leader's
-	// first response.
+	cfg              *Config
+	targets          *targets
+	goodbyeRequested <-chan struct{}
+	addr             string
+	// leaseLapsed is closed when the node or one of its attempts loses its lease. The stream must then end.
+	leaseLapsed <-chan struct{}
+	ctx         context.Context // ctx ends together with the stream.
+	cancel      context.CancelCauseFunc
+	awaitTurn   func(context.Context, task.AttemptID) error
+	client      rpc.SessionsClient
+	stream      rpc.Sessions_SessionClient
+	// epoch is the number of the node's latest registration with the leader. It is updated from the leader's first
+	// response.
 	epoch uint64
 	// term is the highest Raft term that the agent has seen. It is updated from the leader's first response.
 	term       uint64
 	heartbeats heartbeats
 	lookout    *lookout
-	// images tracks which of the node's images the leader has been told about. Once the session is open, only the send
-	// method uses this field.
+	// images tracks which of the node's images have been reported to the leader. Once the session is open, only the
+	// goroutine of leaderStream.send uses this field.
 	images imageReport
-	// leaving means that the Goodbye message is being sent or was sent. The leader confirms a Goodbye by closing the
-	// stream without an error.
-	leaving atomic.Bool
+	// goodbyeSent is set just before the Goodbye message is sent. The leader confirms a Goodbye by closing the stream
+	// without an error.
+	goodbyeSent atomic.Bool
 }
 
 // open opens the stream, sends the agent's first message (the Hello) and handles the response.
@@ -84,12 +86,12 @@ func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch ui
 	}
 	m, err := stream.Recv()
 	if err != nil {
-		return fmt.Errorf("say hello: %w", broken(err))
+		return fmt.Errorf("say hello: %w", explainEOF(err))
 	}
 	return l.welcome(m, epoch, sent)
 }
 
-func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent time.Duration) error {
+func (l *leaderStream) welcome(m *ecsv1.ControlMessage, helloEpoch uint64, sent time.Duration) error {
 	if err := l.checkRefused(m); err != nil {
 		return err
 	}
@@ -100,22 +102,23 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 		return fmt.Errorf("%w to a hello: %T", errUnexpected, m.GetKind())
 	case m.GetTerm() < l.term:
 		return errOldTerm
-	case !l.cfg.Lease.Welcome(l.void, m.GetEpoch(), sent, time.Duration(w.GetLease()), forget...):
-		return errVoid
+	case !l.cfg.Lease.Welcome(l.leaseLapsed, m.GetEpoch(), sent, time.Duration(w.GetLease()), forget...):
+		return errLeaseLapsed
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// Lease.Save writes to the disk, and blocks if the disk hangs. An agent with such a disk must still be able to open
-	// a session, to hand its tasks back to the leader. So save only if necessary: if the node has a new registration
-	// number (epoch), or if the leader has told it to forget attempts.
-	if l.epoch != resumed || len(forget) > 0 {
+	// Save the lease only if necessary: if the node has a new registration, or the leader has told it to forget
+	// attempts. Lease.Save blocks if the disk hangs, and an agent with a hung disk must still be able to open a session
+	// to hand its tasks back to the leader.
+	if l.epoch != helloEpoch || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
 	l.cfg.Metrics.IncrCounter([]string{"agent", "sessions"}, 1)
-	if resumed == 0 {
+	if helloEpoch == 0 {
 		l.cfg.Metrics.IncrCounter([]string{"agent", "registrations"}, 1)
 	}
-	l.cfg.Log.Info("session open", "control", l.addr, "term", l.term, "epoch", l.epoch, "resumed", resumed != 0, "forget", len(forget))
+	l.cfg.Log.Info("session open", "control", l.addr, "term", l.term, "epoch", l.epoch,
+		"resumed", helloEpoch != 0, "forget", len(forget))
 	for _, id := range forget {
 		if err := l.cfg.Attempts.Answered(id, false, true); err != nil {
 			return err
@@ -127,7 +130,7 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 // checkRefused returns an error if the message redirects or refuses this node.
 func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
 	if r := m.GetRedirect(); r != nil {
-		return &redirected{addr: r.GetRpcAddr()}
+		return &redirectError{addr: r.GetRpcAddr()}
 	}
 	r := m.GetRefused()
 	switch {
@@ -140,9 +143,9 @@ func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
 		return errOtherEpoch
 	case r.GetExpired():
 		l.cfg.Lease.Revoke()
-		return fmt.Errorf("%w: %s", errExpired, r.GetReason())
+		return fmt.Errorf("%w: %s", errLeaseRevoked, r.GetReason())
 	}
-	return &refused{reason: r.GetReason()}
+	return &refusedError{reason: r.GetReason()}
 }
 
 // serve exchanges messages until the stream has to end.
@@ -193,14 +196,14 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			// looping until the receiving goroutine reports why the stream has ended.
 			sent = nil
 		case err := <-received:
-			if l.leaving.Load() && errors.Is(err, io.EOF) {
+			if l.goodbyeSent.Load() && errors.Is(err, io.EOF) {
 				return errSaidGoodbye
 			}
-			return fmt.Errorf("receive from %s: %w", l.addr, broken(err))
+			return fmt.Errorf("receive from %s: %w", l.addr, explainEOF(err))
 		case <-l.cfg.Health.FeaturesChanged():
-			return errChanged
-		case <-l.void:
-			return errVoid
+			return errNodeChanged
+		case <-l.leaseLapsed:
+			return errLeaseLapsed
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -232,7 +235,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 			return false, nil
 		}
 		if !l.cfg.Lease.Renew(l.epoch, sent) {
-			return false, errVoid
+			return false, errLeaseLapsed
 		}
 		l.cfg.Warm.Drain(kind.Heartbeat.GetDrain())
 		l.cfg.Disk.SetQueuedOwners(kind.Heartbeat.GetQueuedOwners())
@@ -271,8 +274,8 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
 	}
-	// The leader may have guessed that this attempt uses a warm container, and now count one warm container less on
-	// this node. The guess can be wrong, so make the next heartbeat report the real numbers again.
+	// Make the next heartbeat report the number of warm containers again. The leader may have lowered its own count
+	// because it expects this attempt to use a warm container, and that guess can be wrong.
 	l.cfg.Warm.Assigned()
 	return l.cfg.Attempts.Assign(o)
 }
@@ -293,13 +296,13 @@ func (l *leaderStream) send(ctx context.Context) error {
 	tick := time.NewTicker(task.Heartbeat)
 	defer tick.Stop()
 	var sent sentVersions
-	asked := l.cfg.Sender.Started()
-	err := l.beat(&sent)
+	handoverStarted := l.cfg.Sender.Started()
+	err := l.sendHeartbeat(&sent)
 	for err == nil {
 		select {
 		case <-tick.C:
 			l.cfg.Reporter.resend(resendAfter)
-			err = l.beat(&sent)
+			err = l.sendHeartbeat(&sent)
 			continue
 		default: // The tick is checked first, so that a long queue of statuses cannot delay a heartbeat.
 		}
@@ -310,19 +313,19 @@ func (l *leaderStream) send(ctx context.Context) error {
 		select {
 		case <-tick.C:
 			l.cfg.Reporter.resend(resendAfter)
-			err = l.beat(&sent)
+			err = l.sendHeartbeat(&sent)
 		case <-l.cfg.Health.StateChanged():
-			err = l.beat(&sent)
+			err = l.sendHeartbeat(&sent)
 		case <-l.cfg.Reporter.ready:
 		case <-l.cfg.Receiver.ResultsReady():
 			err = l.sendTransferResults()
-		case <-asked:
-			// This node is leaving, and asks the leader to have other agents take over its stored output. The request
-			// is sent once in each session, because a new leader does not know of an earlier request.
-			asked = nil
+		case <-handoverStarted:
+			// This node is leaving the cluster, and asks the leader to move its task output to other agents. The
+			// request is sent once in each session, because a new leader does not know of an earlier request.
+			handoverStarted = nil
 			err = l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}})
-		case <-l.farewell:
-			l.leaving.Store(true)
+		case <-l.goodbyeRequested:
+			l.goodbyeSent.Store(true)
 			err = l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Goodbye{Goodbye: &ecsv1.Goodbye{}}})
 			if err == nil {
 				return l.stream.CloseSend()
@@ -336,13 +339,13 @@ func (l *leaderStream) send(ctx context.Context) error {
 
 // sentVersions records what this session's heartbeats have already reported, so that unchanged data is not sent again.
 type sentVersions struct {
-	// warm is the version that Warm.Hints returned when the counts of warm containers were last sent. It is 0 if no
+	// warm is the version of the warm container counts that were last sent, as returned by Warm.Hints. It is 0 if no
 	// counts have been sent.
 	warm uint64
 }
 
-// beat sends a heartbeat, with everything that has changed since the last one.
-func (l *leaderStream) beat(sent *sentVersions) error {
+// sendHeartbeat sends a heartbeat, with everything that has changed since the last one.
+func (l *leaderStream) sendHeartbeat(sent *sentVersions) error {
 	p := l.cfg.Health.State()
 	h := &ecsv1.Heartbeat{Unfit: p.Unfit}
 	l.images.fill(h, p)
