@@ -46,19 +46,19 @@ func spoolIn(t *testing.T, dir string) *spool.Spool {
 	return s
 }
 
-// leavers simulates the output servers of agents that are leaving the cluster. Both maps are keyed by the agent's
+// leavingAgents simulates the output servers of agents that are leaving the cluster. Both maps are keyed by the agent's
 // address.
-type leavers struct {
+type leavingAgents struct {
 	t         *testing.T
 	listeners map[string]*bufconn.Listener
 	servers   map[string]*grpc.Server
 }
 
-func newLeavers(t *testing.T) *leavers {
-	return &leavers{t: t, listeners: map[string]*bufconn.Listener{}, servers: map[string]*grpc.Server{}}
+func newLeavingAgents(t *testing.T) *leavingAgents {
+	return &leavingAgents{t: t, listeners: map[string]*bufconn.Listener{}, servers: map[string]*grpc.Server{}}
 }
 
-func (l *leavers) serve(name string, srv rpc.OutputServer) {
+func (l *leavingAgents) serve(name string, srv rpc.OutputServer) {
 	listener, server := bufconn.Listen(1<<20), grpc.NewServer()
 	rpc.RegisterOutputServer(server, srv)
 	ended := make(chan struct{})
@@ -67,7 +67,7 @@ func (l *leavers) serve(name string, srv rpc.OutputServer) {
 	l.listeners[name], l.servers[name] = listener, server
 }
 
-func (l *leavers) dial(addr string) (*grpc.ClientConn, error) {
+func (l *leavingAgents) dial(addr string) (*grpc.ClientConn, error) {
 	listener := l.listeners[addr]
 	if listener == nil {
 		return nil, fmt.Errorf("there is no agent at %s", addr)
@@ -86,25 +86,25 @@ func (s *scripted) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ec
 	return s.read(q, to)
 }
 
-// taker is a Receiver that runs in the background of a test.
-type taker struct {
+// runningReceiver is a Receiver that runs in the background of a test.
+type runningReceiver struct {
 	*Receiver
-	t   *testing.T
-	end func() // end simulates the death of the receiver's process.
+	t     *testing.T
+	crash func() // crash simulates the death of the receiver's process.
 }
 
-func taking(t *testing.T, s *spool.Spool, from *leavers) *taker {
+func startReceiver(t *testing.T, s *spool.Spool, from *leavingAgents) *runningReceiver {
 	ctx, cancel := context.WithCancel(t.Context())
-	r := &taker{t: t, Receiver: NewReceiver(s, from.dial, slog.New(slog.DiscardHandler))}
+	r := &runningReceiver{t: t, Receiver: NewReceiver(s, from.dial, slog.New(slog.DiscardHandler))}
 	ended := make(chan struct{})
 	go func() { defer close(ended); r.Run(ctx) }()
-	r.end = func() { s.Abandon(); cancel(); <-ended }
+	r.crash = func() { s.Abandon(); cancel(); <-ended }
 	t.Cleanup(func() { cancel(); <-ended })
 	return r
 }
 
 // await waits until the receiver reports the result of a transfer, and returns that result.
-func (r *taker) await() *ecsv1.Taken {
+func (r *runningReceiver) await() *ecsv1.Taken {
 	r.t.Helper()
 	limit := time.NewTimer(20 * time.Second)
 	defer limit.Stop()
@@ -155,9 +155,8 @@ func wantNothing(t *testing.T, s *spool.Spool, dir string) {
 	}
 }
 
-// finished stores out in s as the stdout of a finished attempt. s is the output store of the sending agent, which is
-// leaving the cluster.
-func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
+// storeStdout stores out as the stdout of a finished attempt in s, the spool of the leaving agent.
+func storeStdout(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	t.Helper()
 	e := s.Create(wire.ToAttemptID(m.GetToken()), 16<<20)
 	if _, err := e.Stdout().Write(out); err != nil {
@@ -166,22 +165,21 @@ func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	e.Finish()
 }
 
-// An agent that leaves the cluster sends its tasks' output to another agent, the receiver. Once the receiver has
-// reported success, the output can be read there, even if the sender is gone. It also survives a restart of the
-// receiver.
+// Once a Receiver has reported that it has a leaving agent's output, the output can be read from the receiver's spool.
+// The output stays readable after the leaving agent is gone, and after the receiver has restarted.
 func TestWhatWasTakenOutlivesBoth(t *testing.T) {
-	from, dir := newLeavers(t), t.TempDir()
+	from, dir := newLeavingAgents(t), t.TempDir()
 	source := spoolIn(t, t.TempDir())
 	leaver := NewSender(nil, nil)
-	close(leaver.asked)
+	close(leaver.started)
 	caller := pki.Identity{Role: pki.RoleAgent, ID: "taker"}
 	from.serve("leaver", server.New(source, &server.Guard{Grants: leaver,
 		Peer: func(context.Context) (pki.Identity, error) { return caller, nil }}))
 	out := bytesOf(3<<20, 1)
 	m := takeOf("t1", "leaver", out)
-	finished(t, source, m, out)
+	storeStdout(t, source, m, out)
 	s := spoolIn(t, dir)
-	r := taking(t, s, from)
+	r := startReceiver(t, s, from)
 	leaver.Grant(&ecsv1.Grant{Token: m.GetToken(), Node: "taker"})
 	r.Start(m)
 	r.Start(m) // Repeating a request that is still running must not produce a second result.
@@ -194,7 +192,7 @@ func TestWhatWasTakenOutlivesBoth(t *testing.T) {
 	}
 	from.servers["leaver"].Stop()
 	wantWhole(t, s, m, spool.Stdout, out)
-	r.end()
+	r.crash()
 	s = spoolIn(t, dir)
 	if err := s.Sweep(); err != nil {
 		t.Fatal(err)
@@ -244,12 +242,12 @@ func TestWhatDoesNotComeWholeIsNotTaken(t *testing.T) {
 		}, "Unavailable", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			from, dir := newLeavers(t), t.TempDir()
+			from, dir := newLeavingAgents(t), t.TempDir()
 			from.serve("leaver", &scripted{read: func(_ *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 				return tc.read(to)
 			}})
 			s := spoolIn(t, dir)
-			r := taking(t, s, from)
+			r := startReceiver(t, s, from)
 			r.Start(takeOf("t1", "leaver", out))
 			if name == "killed in the middle" {
 				<-killed
@@ -269,9 +267,9 @@ func TestWhatDoesNotComeWholeIsNotTaken(t *testing.T) {
 	}
 }
 
-// half returns a server that sends the first half of out, and then signals on began. The server sends the second half
-// once goOn is closed.
-func half(out []byte, began chan<- struct{}, goOn <-chan struct{}) *scripted {
+// pausingServer returns a server that sends the first half of out, and then signals on began. The server sends the
+// second half once resume is closed.
+func pausingServer(out []byte, began chan<- struct{}, resume <-chan struct{}) *scripted {
 	return &scripted{read: func(_ *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 		if err := to.Send(&ecsv1.OutputChunk{Data: out[:len(out)/2]}); err != nil {
 			return err
@@ -282,7 +280,7 @@ func half(out []byte, began chan<- struct{}, goOn <-chan struct{}) *scripted {
 			return to.Context().Err()
 		}
 		select {
-		case <-goOn:
+		case <-resume:
 		case <-to.Context().Done():
 			return to.Context().Err()
 		}
@@ -291,11 +289,11 @@ func half(out []byte, began chan<- struct{}, goOn <-chan struct{}) *scripted {
 }
 
 func TestAReceiverThatRestartsWithHalfOfItTakesItAnew(t *testing.T) {
-	out, from, dir := bytesOf(100_000, 3), newLeavers(t), t.TempDir()
-	began, goOn := make(chan struct{}), make(chan struct{})
-	from.serve("leaver", half(out, began, goOn))
+	out, from, dir := bytesOf(100_000, 3), newLeavingAgents(t), t.TempDir()
+	began, resume := make(chan struct{}), make(chan struct{})
+	from.serve("leaver", pausingServer(out, began, resume))
 	s := spoolIn(t, dir)
-	r := taking(t, s, from)
+	r := startReceiver(t, s, from)
 	m := takeOf("t1", "leaver", out)
 	r.Start(m)
 	<-began
@@ -304,7 +302,7 @@ func TestAReceiverThatRestartsWithHalfOfItTakesItAnew(t *testing.T) {
 			break
 		}
 	}
-	r.end()
+	r.crash()
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
 		t.Fatalf("got the files %v, %v, want half of one", files, err)
 	}
@@ -316,10 +314,10 @@ func TestAReceiverThatRestartsWithHalfOfItTakesItAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantNothing(t, s, dir)
-	r = taking(t, s, from)
+	r = startReceiver(t, s, from)
 	r.Start(m)
 	<-began
-	close(goOn)
+	close(resume)
 	if a := r.await(); a.GetProblem() != "" {
 		t.Fatalf("got %v, want it received", a)
 	}
@@ -327,11 +325,11 @@ func TestAReceiverThatRestartsWithHalfOfItTakesItAnew(t *testing.T) {
 }
 
 func TestAReceiverWithEnoughToDoSaysSo(t *testing.T) {
-	out, from, dir := bytesOf(10_000, 4), newLeavers(t), t.TempDir()
-	began, goOn := make(chan struct{}), make(chan struct{})
-	from.serve("leaver", half(out, began, goOn))
+	out, from, dir := bytesOf(10_000, 4), newLeavingAgents(t), t.TempDir()
+	began, resume := make(chan struct{}), make(chan struct{})
+	from.serve("leaver", pausingServer(out, began, resume))
 	s := spoolIn(t, dir)
-	r := taking(t, s, from)
+	r := startReceiver(t, s, from)
 	request := func(i int) { r.Start(takeOf(fmt.Sprintf("t%d", i), "leaver", out)) }
 	for i := range maxTransfers {
 		request(i)
@@ -350,7 +348,7 @@ func TestAReceiverWithEnoughToDoSaysSo(t *testing.T) {
 			<-began
 		}
 	}()
-	close(goOn)
+	close(resume)
 	for range maxTransfers + maxWaitingTransfers {
 		if a := r.await(); a.GetProblem() != "" {
 			t.Errorf("got %v, want the waiting ones received", a)
@@ -365,9 +363,9 @@ func TestAReceiverWithEnoughToDoSaysSo(t *testing.T) {
 
 func TestTwoThatLeaveHandLargeOutputToOne(t *testing.T) {
 	const size, each = 4 << 20, 4
-	from, dir := newLeavers(t), t.TempDir()
+	from, dir := newLeavingAgents(t), t.TempDir()
 	s := spoolIn(t, dir)
-	r := taking(t, s, from)
+	r := startReceiver(t, s, from)
 	requests, outs := map[string]*ecsv1.Take{}, map[string][]byte{}
 	for i, name := range []string{"first", "second"} {
 		source := spoolIn(t, t.TempDir())
@@ -376,7 +374,7 @@ func TestTwoThatLeaveHandLargeOutputToOne(t *testing.T) {
 			id := fmt.Sprintf("%s%d", name, k)
 			outs[id] = bytesOf(size, byte(i*each+k))
 			requests[id] = takeOf(id, name, outs[id])
-			finished(t, source, requests[id], outs[id])
+			storeStdout(t, source, requests[id], outs[id])
 		}
 	}
 	for _, m := range requests {
@@ -396,11 +394,11 @@ func TestTwoThatLeaveHandLargeOutputToOne(t *testing.T) {
 }
 
 func TestCancelledRequestsLeaveNothing(t *testing.T) {
-	out, from, dir := bytesOf(10_000, 5), newLeavers(t), t.TempDir()
-	began, goOn := make(chan struct{}), make(chan struct{})
-	from.serve("leaver", half(out, began, goOn))
+	out, from, dir := bytesOf(10_000, 5), newLeavingAgents(t), t.TempDir()
+	began, resume := make(chan struct{}), make(chan struct{})
+	from.serve("leaver", pausingServer(out, began, resume))
 	s := spoolIn(t, dir)
-	r := taking(t, s, from)
+	r := startReceiver(t, s, from)
 	var requests []*ecsv1.Take
 	for i := range maxTransfers + 1 {
 		requests = append(requests, takeOf(fmt.Sprintf("t%d", i), "leaver", out))
@@ -419,7 +417,7 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 			t.Errorf("got %v, want it cancelled", a)
 		}
 	}
-	close(goOn)
+	close(resume)
 	if a := r.await(); a.GetProblem() != "" {
 		t.Errorf("got %v, want the other one received", a)
 	}
@@ -431,8 +429,7 @@ func TestCancelledRequestsLeaveNothing(t *testing.T) {
 // A Receiver tells the leader the result of each transfer of task output from another agent. If a result can't be sent,
 // it is sent again over the next connection to the leader.
 func TestAnswersOutliveTheirSession(t *testing.T) {
-	// This Receiver has no function for connecting to other agents, so it immediately refuses every request to fetch
-	// their task output.
+	// This Receiver has no dial function, so it immediately refuses every request to fetch task output.
 	r := NewReceiver(nil, nil, slog.New(slog.DiscardHandler))
 	for _, id := range []string{"t1", "t2"} {
 		r.Start(&ecsv1.Take{Token: &ecsv1.Token{Task: id, Attempt: 1, Epoch: 1}})

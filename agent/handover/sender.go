@@ -1,9 +1,9 @@
 // Package handover moves the output of finished tasks to other agents when a node leaves permanently. The leader
 // chooses an agent for each task's output, and that agent fetches the output from the leaving node.
 //
-// The handover has a time limit. The leader takes one output from each owner in turn, newest first, so that a single
-// owner cannot use up the time. The receiving agents verify the length and the hash of each output. The leader records
-// the new locations in the Raft log, several at a time.
+// The handover has a time limit. So that a single owner cannot use up the time, the leader goes through the owners in
+// turn, and picks each owner's newest remaining output. The receiving agents verify the length and the hash of each
+// output. The leader records the new locations in the Raft log, several at a time.
 package handover
 
 import (
@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	// silenceTimeout is how long a Sender waits for the leader's first progress report before it gives up. The timeout
-	// is needed because a leader that runs an earlier version never sends a report. The timeout is long enough for the
-	// cluster to elect a new leader.
-	silenceTimeout = 15 * time.Second
-	// grantTimeout is how long another agent's request for an output waits for the leader's permission to arrive. The
-	// request can arrive before the permission, because the two use different connections.
+	// firstReportTimeout is how long a Sender waits for the leader's first progress report before it gives up. A leader
+	// that runs an earlier version never sends a report. The timeout is long enough for the cluster to elect a new
+	// leader.
+	firstReportTimeout = 15 * time.Second
+	// grantTimeout is how long MayRead waits for the leader's permission. Another agent's read request can arrive
+	// before the permission, because the two use different connections.
 	grantTimeout = 5 * time.Second
 )
 
@@ -57,18 +57,18 @@ func (h Progress) String() string {
 // Sender runs on a node that is leaving the cluster, and lets other agents fetch the node's task output. Its methods
 // are safe for concurrent use.
 type Sender struct {
-	spool *spool.Spool
-	log   *slog.Logger
-	asked chan struct{} // asked is closed when the handover begins. Started returns it.
-	heard chan struct{} // heard is closed when the leader's first progress report arrives.
-	over  chan struct{} // over is closed when the leader's last progress report arrives.
+	spool       *spool.Spool
+	log         *slog.Logger
+	started     chan struct{} // started is closed when the handover begins.
+	firstReport chan struct{} // firstReport is closed when the leader's first progress report arrives.
+	lastReport  chan struct{} // lastReport is closed when the leader's last progress report arrives.
 
 	mu struct {
 		sync.Mutex
-		now    Progress
-		grants map[readGrant]bool
-		// granted wakes the reads that wait for permission. Each call of Grant closes this channel and replaces it.
-		granted chan struct{}
+		progress Progress
+		grants   map[readGrant]bool
+		// grantAdded wakes the reads that wait for permission. Each call of Grant closes this channel and replaces it.
+		grantAdded chan struct{}
 	}
 }
 
@@ -81,42 +81,45 @@ type readGrant struct {
 
 // NewSender returns a Sender for the output in s.
 func NewSender(s *spool.Spool, log *slog.Logger) *Sender {
-	h := &Sender{spool: s, log: log, asked: make(chan struct{}), heard: make(chan struct{}), over: make(chan struct{})}
-	h.mu.grants, h.mu.granted = map[readGrant]bool{}, make(chan struct{})
+	h := &Sender{spool: s, log: log, started: make(chan struct{}),
+		firstReport: make(chan struct{}), lastReport: make(chan struct{})}
+	h.mu.grants, h.mu.grantAdded = map[readGrant]bool{}, make(chan struct{})
 	return h
 }
 
 // Started returns a channel that is closed when this node begins to hand its task output over to other agents. From
 // then on, whenever the agent connects to a leader, it asks that leader to move the output.
-func (h *Sender) Started() <-chan struct{} { return h.asked }
+func (h *Sender) Started() <-chan struct{} { return h.started }
 
-// Run waits until other agents have fetched this node's output. within is the time limit. Output that has not been
-// fetched by then is lost.
+// Run starts the handover, and waits until other agents have fetched this node's output. The parameter within is the
+// time limit. Output that has not been fetched by then is lost.
 func (h *Sender) Run(ctx context.Context, within time.Duration) {
 	if _, disk := h.spool.Usage(); disk == 0 || within <= 0 {
 		return
 	}
 	h.mu.Lock()
-	h.mu.now.Within = within
+	h.mu.progress.Within = within
 	h.mu.Unlock()
-	close(h.asked)
+	close(h.started)
 	h.log.Info("other agents now fetch this node's output", "within", within)
-	limit, silence := time.NewTimer(within), time.NewTimer(silenceTimeout)
+	limit, noReport := time.NewTimer(within), time.NewTimer(firstReportTimeout)
 	defer limit.Stop()
-	defer silence.Stop()
-	heard := h.heard
+	defer noReport.Stop()
+	firstReport := h.firstReport
 	for {
 		select {
-		case <-heard:
-			heard = nil
-			silence.Stop()
+		case <-firstReport:
+			firstReport = nil
+			noReport.Stop()
 			continue
-		case <-h.over:
-			now := h.Progress()
-			h.log.Info("other agents have fetched this node's output", "results", now.Total, "moved", now.Moved, "lost", now.Lost, "bytes", now.ByBytes)
+		case <-h.lastReport:
+			progress := h.Progress()
+			h.log.Info("other agents have fetched this node's output",
+				"results", progress.Total, "moved", progress.Moved, "lost", progress.Lost, "bytes", progress.ByBytes)
 			return
-		case <-silence.C:
-			h.log.Warn("output is lost: the leader did not respond to the request to move it", "waited", silenceTimeout)
+		case <-noReport.C:
+			h.log.Warn("output is lost: the leader did not respond to the request to move it",
+				"waited", firstReportTimeout)
 		case <-limit.C:
 			h.log.Warn("output is lost in part: the time limit was reached", "within", within, "state", h.Progress())
 		case <-ctx.Done():
@@ -129,7 +132,7 @@ func (h *Sender) Run(ctx context.Context, within time.Duration) {
 func (h *Sender) Progress() Progress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.mu.now
+	return h.mu.progress
 }
 
 // Update stores the progress that the leader has reported. The numbers can go down after a change of leader, because
@@ -137,13 +140,13 @@ func (h *Sender) Progress() Progress {
 func (h *Sender) Update(m *ecsv1.HandedOn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.now = Progress{Within: h.mu.now.Within, Total: int(m.GetTotal()), Moved: int(m.GetMoved()), Lost: int(m.GetLost()),
-		Bytes: m.GetBytes(), ByBytes: m.GetMovedBytes(), Over: m.GetOver()}
-	if !wait.IsClosed(h.heard) {
-		close(h.heard)
+	h.mu.progress = Progress{Within: h.mu.progress.Within, Total: int(m.GetTotal()), Moved: int(m.GetMoved()),
+		Lost: int(m.GetLost()), Bytes: m.GetBytes(), ByBytes: m.GetMovedBytes(), Over: m.GetOver()}
+	if !wait.IsClosed(h.firstReport) {
+		close(h.firstReport)
 	}
-	if m.GetOver() && !wait.IsClosed(h.over) {
-		close(h.over)
+	if m.GetOver() && !wait.IsClosed(h.lastReport) {
+		close(h.lastReport)
 	}
 }
 
@@ -152,14 +155,14 @@ func (h *Sender) Grant(m *ecsv1.Grant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.grants[readGrant{wire.ToAttemptID(m.GetToken()), m.GetNode()}] = true
-	close(h.mu.granted)
-	h.mu.granted = make(chan struct{})
+	close(h.mu.grantAdded)
+	h.mu.grantAdded = make(chan struct{})
 }
 
-// MayRead implements server.Grants. It returns nil if the leader permits node to read the output of the attempt id. It
-// waits up to grantTimeout for that permission to arrive.
+// MayRead implements server.Grants. It returns nil if the leader permits node to read the attempt's output. It waits up
+// to grantTimeout for that permission to arrive, but fails at once if the handover has not started.
 func (h *Sender) MayRead(ctx context.Context, node string, id task.AttemptID) error {
-	if wait.IsClosed(h.asked) && h.awaitGrant(ctx, node, id) {
+	if wait.IsClosed(h.started) && h.awaitGrant(ctx, node, id) {
 		return nil
 	}
 	return fmt.Errorf("agent %s reads attempt %d of task %s: %w", node, id.Attempt, id.Task, errNotGranted)
@@ -170,7 +173,7 @@ func (h *Sender) awaitGrant(ctx context.Context, node string, id task.AttemptID)
 	defer cancel()
 	for {
 		h.mu.Lock()
-		may, more := h.mu.grants[readGrant{id, node}], h.mu.granted
+		may, more := h.mu.grants[readGrant{id, node}], h.mu.grantAdded
 		h.mu.Unlock()
 		if may {
 			return true

@@ -20,7 +20,7 @@ const timeLimit = 2 * time.Minute
 func handingOn(t *testing.T, f func(t *testing.T, a *Sender, ended <-chan struct{})) {
 	synctest.Test(t, func(t *testing.T) {
 		s := spoolIn(t, t.TempDir())
-		finished(t, s, takeOf("t1", "", nil), bytesOf(100_000, 1))
+		storeStdout(t, s, takeOf("t1", "", nil), bytesOf(100_000, 1))
 		a := NewSender(s, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -35,9 +35,9 @@ func handingOn(t *testing.T, f func(t *testing.T, a *Sender, ended <-chan struct
 
 func TestHandoverLastsUntilTheLeaderSaysSo(t *testing.T) {
 	handingOn(t, func(t *testing.T, a *Sender, ended <-chan struct{}) {
-		time.Sleep(silenceTimeout - time.Second)
+		time.Sleep(firstReportTimeout - time.Second)
 		a.Update(&ecsv1.HandedOn{Total: 2, Bytes: 200})
-		time.Sleep(silenceTimeout) // longer than the wait for the first message
+		time.Sleep(firstReportTimeout) // longer than the wait for the first message
 		if wait.IsClosed(ended) {
 			t.Fatal("the handover ended before the leader had finished")
 		}
@@ -70,7 +70,8 @@ func TestHandoverIsBounded(t *testing.T) {
 	for name, tc := range map[string]struct {
 		heard bool
 		want  time.Duration
-	}{"a leader that does not support it": {false, silenceTimeout}, "a leader that never finishes": {true, timeLimit}} {
+	}{"a leader that does not support it": {false, firstReportTimeout},
+		"a leader that never finishes": {true, timeLimit}} {
 		t.Run(name, func(t *testing.T) {
 			handingOn(t, func(t *testing.T, a *Sender, ended <-chan struct{}) {
 				began := time.Now()
@@ -137,7 +138,7 @@ func TestAnAgentThatStaysGrantsNothing(t *testing.T) {
 func TestAnEmptySpoolIsNotHandedOn(t *testing.T) {
 	a := NewSender(spoolIn(t, t.TempDir()), slog.New(slog.DiscardHandler))
 	a.Run(t.Context(), timeLimit)
-	if wait.IsClosed(a.asked) {
+	if wait.IsClosed(a.started) {
 		t.Error("the leader was asked although there is nothing to move")
 	}
 }

@@ -50,21 +50,23 @@ func TestVeryManyFilesWaitOnlyForThoseOfTheirOwner(t *testing.T) {
 			synctest.Wait()
 			return entries
 		}
-		for s.crowded.Take("greedy", 1) {
+		for s.manyFilesPool.Take("greedy", 1) {
 		}
-		held := s.crowded.Used()
-		further, small, other := upload("greedy", many), upload("greedy", few), &turn{among: s.crowded, owner: "other"}
+		held := s.manyFilesPool.Used()
+		further, small, other := upload("greedy", many), upload("greedy", few),
+			&manyFilesSlot{pool: s.manyFilesPool, owner: "other"}
 		if err := other.Crowded(); err != nil {
 			t.Errorf("another owner gets no turn: %v", err)
 		}
-		other.leave()
+		other.release()
 		time.Sleep(time.Hour) // on the simulated clock
 		if got := <-small; got != 3 || len(further) > 0 {
 			t.Errorf("got %d entries, want the few files while the many wait", got)
 		}
-		s.crowded.Release("greedy", 1)
-		if got := <-further; got != count || s.crowded.Used() != held-1 {
-			t.Errorf("got %d entries and %d turns in use, want all entries and the turn given back", got, s.crowded.Used())
+		s.manyFilesPool.Release("greedy", 1)
+		if got := <-further; got != count || s.manyFilesPool.Used() != held-1 {
+			t.Errorf("got %d entries and %d turns in use, want all entries and the turn given back",
+				got, s.manyFilesPool.Used())
 		}
 	})
 }

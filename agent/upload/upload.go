@@ -36,10 +36,10 @@ type Place struct{ URL, Folder string }
 
 // Service begins the uploads of a node. Its methods are safe for concurrent use.
 type Service struct {
-	open     func(url string) (objectstore.Store, error)
-	uploader *objectstore.Uploader
-	metrics  *metrics.Metrics
-	crowded  *shares.Pool // one for each upload of very many files
+	open          func(url string) (objectstore.Store, error)
+	uploader      *objectstore.Uploader
+	metrics       *metrics.Metrics
+	manyFilesPool *shares.Pool // see manyFilesSlots
 
 	mu       sync.Mutex
 	stores   map[string]objectstore.Store // by URL
@@ -51,7 +51,8 @@ func New(open func(url string) (objectstore.Store, error), m *metrics.Metrics) *
 	if open == nil {
 		open = func(string) (objectstore.Store, error) { return nil, errors.ErrUnsupported }
 	}
-	return &Service{open: open, uploader: objectstore.NewUploader(), metrics: m, crowded: shares.NewPool(crowdedTurns), stores: map[string]objectstore.Store{}}
+	return &Service{open: open, uploader: objectstore.NewUploader(), metrics: m,
+		manyFilesPool: shares.NewPool(manyFilesSlots), stores: map[string]objectstore.Store{}}
 }
 
 // Problem returns why the last upload has failed, or nil if one has succeeded since.
