@@ -13,26 +13,28 @@ import (
 	"ecs/internal/wait"
 )
 
-// After a restart, the agent adopts (takes over) the attempts that are still running. Adopting a thousand together
-// would delay the agent's first heartbeat to the leader, and short leases would expire before they were renewed. So an
-// attempt is adopted immediately only if less than ampleLease of its lease is left, or if it is among the first
-// promptAdoptions of the other attempts. The rest are adopted one per adoptionPause.
+// After a restart, the agent adopts (takes over) the attempts that are still running. Adopting a thousand at once would
+// delay its first heartbeat to the leader, and short leases would expire before they were renewed. These constants
+// therefore spread the adoptions over time.
 const (
-	ampleLease      = time.Minute
-	promptAdoptions = 16
-	adoptionPause   = 4 * time.Millisecond
+	// An attempt with less than ampleLease of its lease left is always adopted at once.
+	ampleLease = time.Minute
+	// immediateAdoptions is how many attempts with an ample lease are also adopted at once.
+	immediateAdoptions = 16
+	// The remaining attempts are adopted one at a time, each after a pause of adoptionPause.
+	adoptionPause = 4 * time.Millisecond
 )
 
-// adoptions limits how fast a restarted agent takes over (adopts) its running attempts, so that this work does not
-// delay its first heartbeat to the leader. It pauses between attempts. A busy agent adopts more slowly, because its
-// goroutines wake up late from those pauses.
-type adoptions struct {
+// adoptionLimiter makes a restarted agent pause between the adoptions of its running attempts, so that they do not
+// delay its first heartbeat to the leader. A busy agent adopts more slowly, because its goroutines wake up late from
+// the pauses.
+type adoptionLimiter struct {
 	count atomic.Int64
 	turn  chan struct{} // turn is a semaphore that lets only one attempt at a time sleep in the method await.
 }
 
-func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
-	if leaseLeft < ampleLease || a.count.Add(1) <= promptAdoptions {
+func (a *adoptionLimiter) await(ctx context.Context, leaseLeft time.Duration) {
+	if leaseLeft < ampleLease || a.count.Add(1) <= immediateAdoptions {
 		return
 	}
 	a.turn <- struct{}{}
@@ -40,26 +42,27 @@ func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
 	<-a.turn
 }
 
-// Adopt returns a runner that takes over an attempt which was started before the agent restarted. The argument "left"
-// is the record of the attempt that the earlier agent process saved on disk. ctx should outlive the attempt, because
-// the runner gives up when ctx ends.
-func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
-	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner,
-		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})
-	r.left, r.arrival = &left, nil // The container already has its input files, so the runner need not wait for them.
-	r.hosts.give(&left.Spec)
-	r.image.Store(&runtime.Image{ID: f.cfg.Damage.IDOf(left.Digest), Digest: left.Digest})
-	r.record.base.Begun, r.record.base.Digest = left.Begun, left.Digest
-	r.times.Timings, r.times.startedAt = left.Timings, left.Begun
-	if left.Stop != nil {
-		r.life.askToEnd(&Stopped{Outcome: left.Stop.Outcome, Reason: left.Stop.Reason}, time.Until(left.Stop.KillAt))
+// Adopt returns a runner that takes over an attempt from before the agent's restart. record is the attempt's entry in
+// the journal on disk. ctx should outlive the attempt, because the runner gives up when ctx ends.
+func (f *Factory) Adopt(ctx context.Context, record journal.Record) *Runner {
+	r := f.New(ctx, Assignment{ID: record.AttemptID, Spec: record.Spec, CID: record.CID, Owner: record.Owner,
+		Store: upload.Place{URL: record.StoreURL, Folder: record.StoreFolder}})
+	// The container already has its input files, so the runner need not wait for them.
+	r.adopted, r.arrival = &record, nil
+	r.hosts.give(&record.Spec)
+	r.image.Store(&runtime.Image{ID: f.cfg.Damage.IDOf(record.Digest), Digest: record.Digest})
+	r.record.base.Begun, r.record.base.Digest = record.Begun, record.Digest
+	r.times.Timings, r.times.startedAt = record.Timings, record.Begun
+	if record.Stop != nil {
+		r.life.askToEnd(&Stopped{Outcome: record.Stop.Outcome, Reason: record.Stop.Reason},
+			time.Until(record.Stop.KillAt))
 	}
 	return r
 }
 
 // adopt takes over the attempt's container and output from an earlier agent process. It retries until it succeeds or
-// learns that the container is gone. It keeps retrying even if the attempt is stopped or abandoned meanwhile. The
-// program may still be running, and the runner can end it only through the container.
+// learns that the container is gone. It retries even if the attempt is stopped or abandoned meanwhile, because the
+// runner needs the container to end a program that may still be running.
 func (r *Runner) adopt(stdout, stderr int64) error {
 	r.container.state = unadopted
 	_, age := r.cfg.Lease.State()

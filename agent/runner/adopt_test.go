@@ -12,9 +12,9 @@ import (
 func TestOnlyAdoptionsWithAmpleLeasesWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const waiting = 1000
-		a, began := &adoptions{turn: make(chan struct{}, 1)}, time.Now()
+		a, began := &adoptionLimiter{turn: make(chan struct{}, 1)}, time.Now()
 		var all sync.WaitGroup
-		for range promptAdoptions + waiting {
+		for range immediateAdoptions + waiting {
 			all.Go(func() { a.await(t.Context(), 5*time.Minute) })
 		}
 		synctest.Wait()

@@ -12,24 +12,24 @@ import (
 	"ecs/internal/task"
 )
 
-// examineWithin is the time limit for checking whether the image of a failed task is damaged. After that time, the
-// runner reports the failure without the check's result.
-const examineWithin = 10 * time.Second
+// damageCheckTimeout limits the check of whether a failed task's image is damaged. After that time, the runner reports
+// the failure without the check's result.
+const damageCheckTimeout = 10 * time.Second
 
-// unstarted is the error of an attempt whose program has certainly not started, and never will.
-type unstarted struct {
+// notStartedError is the error of an attempt whose program has certainly not started, and never will.
+type notStartedError struct {
 	error
 	blame task.Blame
 }
 
-func (u unstarted) Unwrap() error { return u.error }
+func (u notStartedError) Unwrap() error { return u.error }
 
-// diagnose decides whether the task or the node is to blame for err, the result of starting the program. It wraps err
-// in the type unstarted, which carries the blame. It returns err unchanged if the program may have started, or if the
-// attempt was stopped.
+// diagnose decides whether the task or the node is to blame for a failed start. It returns err wrapped in a
+// notStartedError, which carries the blame. It returns err unchanged if err is nil, if the program may have started, or
+// if the attempt was stopped.
 func (l *launcher) diagnose(err error) error {
 	permitted := l.stall.end()
-	ctx, cancel := context.WithTimeout(l.life.work, examineWithin)
+	ctx, cancel := context.WithTimeout(l.life.work, damageCheckTimeout)
 	defer cancel()
 	l.cfg.Damage.ObserveStart(ctx, l.image.ID, l.container.handle, err != nil)
 	failure, known := errors.AsType[*runtime.Failure](err)
@@ -37,35 +37,36 @@ func (l *launcher) diagnose(err error) error {
 	case err == nil, l.life.work.Err() != nil, permitted && !known && !errors.As(err, new(runtime.NotStarted)):
 		return err
 	case context.Cause(l.stall.ctx) == errStalled:
-		return unstarted{errStalled, task.BlameNode}
+		return notStartedError{errStalled, task.BlameNode}
 	case known && failure.Blame != "":
-		return unstarted{err, failure.Blame}
+		return notStartedError{err, failure.Blame}
 	case known && failure.Cause == runtime.InTask:
-		return unstarted{err, task.BlameTask}
+		return notStartedError{err, task.BlameTask}
 	}
 	switch condition := l.cfg.Damage.Examine(ctx, l.image.ID, resultOf(runtime.Exit{}, err).Reason); {
 	case condition == damage.Damaged:
-		return unstarted{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason), task.BlameNode}
+		return notStartedError{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason),
+			task.BlameNode}
 	case condition == damage.Intact && known && failure.Cause == runtime.InTaskOrImage:
 		// The cause lies in the task or in its image, and the node's copy of the image is intact. Another node would
 		// therefore fail in the same way.
-		return unstarted{err, task.BlameTask}
+		return notStartedError{err, task.BlameTask}
 	}
-	return unstarted{err, task.BlameNode}
+	return notStartedError{err, task.BlameNode}
 }
 
-// unlessDamaged returns result unchanged, unless a damaged image explains the program's failure. In that case the node
-// is at fault, so it returns the outcome task.Interrupted, which allows a retry.
+// unlessDamaged returns result unchanged, unless a damaged image explains the program's failure. Damage is the node's
+// fault, so the returned result then has the outcome task.Interrupted, which allows a retry.
 //
-// Any nonzero exit code starts a check of the image in the background, so that the node finds damage early. Only for
-// the codes 126 and 127 does unlessDamaged wait for the check and blame the damage. A shell or the dynamic loader exits
-// with those codes if a file is missing.
+// Any nonzero exit code starts a check of the image in the background, so that the node finds damage early.
+// unlessDamaged waits for the check, and blames the damage, only for the exit codes 126 and 127. A shell or the dynamic
+// loader exits with those codes if a file is missing.
 func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime.Image, result *task.Result) *task.Result {
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result
 	}
 	damaged := detector.Recheck(image.ID)
-	ctx, cancel := context.WithTimeout(ctx, examineWithin)
+	ctx, cancel := context.WithTimeout(ctx, damageCheckTimeout)
 	defer cancel()
 	if code := result.ExitCode; (code == 126 || code == 127) && damaged(ctx) {
 		return &task.Result{Outcome: task.Interrupted, Reason: fmt.Sprintf("the program exited with %d, and %s", code, images.ErrDamaged)}

@@ -16,14 +16,14 @@ import (
 
 const (
 	// collectTimeout is how long an attempt may take to copy its result files from the container to the node's disk. If
-	// the files are uploaded to the object store instead, the timeout applies to each piece of the upload separately.
-	//
-	// collectWait is how long an attempt may wait before it can start copying to the disk. It may have to wait because
-	// only a few attempts may do so at once. That limit does not apply to uploads.
+	// the files go to the object store instead, it limits each wait for more data from the container.
 	collectTimeout = 30 * time.Second
-	collectWait    = 45 * time.Second
-	// collectSlots is how many attempts of one owner may copy result files out of their containers at the same time.
-	// The number is limited because the copying puts load on Docker and on the node's disk.
+	// collectWait is how long an attempt may wait for its turn to copy result files to the node's disk (see
+	// collectSlots). Uploads to the object store do not wait for a turn.
+	collectWait = 45 * time.Second
+	// collectSlots is how many attempts of one owner may copy result files to the node's disk at the same time. The
+	// limit for all owners together is twice as high. The copying is limited because it puts load on Docker and on the
+	// disk.
 	collectSlots = 4
 )
 
@@ -47,12 +47,12 @@ type collection struct {
 }
 
 // collect copies the files that the task asked for out of the container, and stores them. A failure to store them does
-// not change the outcome of the attempt. collect returns nil if the attempt is abandoned meanwhile, or if the program
-// never ran. The argument upload is nil if the cluster has no object store.
+// not change the outcome of the attempt. upload is nil if the cluster has no object store. collect returns nil if the
+// attempt is abandoned meanwhile, or if the program never ran.
 //
 // If the agent restarts meanwhile, the new agent process collects the files again. It can do so because the container
 // is kept until the leader has the result.
-func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs {
+func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outputs {
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
 	}
@@ -77,15 +77,15 @@ func (c *collection) collect(outcome task.Outcome, upload *storer) *task.Outputs
 
 // collectUntilStopped copies the task's result files out of the container. The copying is cut short if the task is
 // stopped or the node leaves the cluster meanwhile. Without an object store, the files are then lost. With one,
-// storer.collect still tries to keep them. The program's result is reported in both cases.
-func (c *collection) collectUntilStopped(upload *storer) (task.Outputs, error) {
+// uploader.collect still tries to keep them. The program's result is reported in both cases.
+func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error) {
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
 	}
 	within := c.life.attempt
 	if c.life.work.Err() == nil {
-		// Nobody has asked the task to stop yet, so let a stop request cancel the copying. If a request has already
-		// arrived, the copying ignores it, because it was meant to end the program and not to discard the files.
+		// The task has not been stopped so far, so let a later stop request cancel the copying. An earlier request does
+		// not cancel it, because that request was meant to end the program and not to discard the files.
 		within = c.life.work
 	}
 	ctx, cut := context.WithCancelCause(within)
@@ -108,12 +108,12 @@ func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) 
 	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
 }
 
-// collectLeast is the fallback after the upload of the task's result files has failed. It copies the files to the
-// node's disk instead, where smaller limits apply.
+// collectFallback copies the task's result files to the node's disk after their upload has failed. Smaller limits apply
+// on the disk than in the object store.
 //
 // Stopping the task does not cancel this copying, because the time lost on the upload should not cost the user the
 // files. If the node leaves the cluster, the copying is cancelled after LeaveGrace.
-func (c *collection) collectLeast() (task.Outputs, error) {
+func (c *collection) collectFallback() (task.Outputs, error) {
 	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
 	defer cancel()
 	return c.collectToSpool(ctx, c.spoolLimits())
@@ -124,8 +124,8 @@ type collector struct{ slots *shares.Pool }
 
 func newCollector() collector { return collector{shares.NewPool(2 * collectSlots)} }
 
-// collect copies the files at the given paths from a container into entry, which is the attempt's storage on the node's
-// disk. It first waits until the limit on parallel copies allows another one.
+// collect copies the files at the given paths from a container into entry, the attempt's storage on the node's disk. It
+// first waits for a free slot, for at most collectWait.
 func (c collector) collect(ctx context.Context, owner string, from collect.Source, paths []string,
 	entry *spool.Entry, limits collect.Limits) (task.Outputs, error) {
 	if ctx.Err() != nil {
@@ -168,8 +168,8 @@ func lostReason(err error) string {
 	return "copying them failed on the node that ran the task; see the log of its agent"
 }
 
-// isProgramEnd reports whether the outcome says how a program has ended, for example by exiting or timing out. Such
-// outcomes are final, whereas other outcomes may lead to another attempt.
+// isProgramEnd reports whether the outcome says how a program has ended, for example by exiting or timing out. It is
+// false for outcomes such as a failed start, an infrastructure failure or a pause.
 func isProgramEnd(o task.Outcome) bool {
 	switch o {
 	case task.Exited, task.TimedOut, task.OOMKilled, task.Cancelled, task.DeadlineExceeded:

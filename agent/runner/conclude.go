@@ -11,23 +11,29 @@ import (
 )
 
 const (
-	// answerTimeout limits how long the removal of a container is postponed while the leader commits the attempt's
-	// result. Removing a container slows down the machine, so an earlier removal would delay the result.
-	answerTimeout = 2 * time.Second
-	// quickAnswer is how long the runner postpones saving a result on the node's disk. If the leader acknowledges the
-	// result within that time, the write is unnecessary. The runner postpones the write only if a crash of the agent
-	// cannot lose the result, because the restarted agent could read it from the container again.
-	quickAnswer = 50 * time.Millisecond
+	// ackTimeout is how long the removal of a container waits for the leader to acknowledge the attempt's result.
+	// Removing a container slows down the machine, so an earlier removal would delay the result.
+	ackTimeout = 2 * time.Second
+	// resultWriteDelay is how long the runner waits before it writes a result to the journal on disk. If the leader
+	// acknowledges the result within that time, the write is skipped. The delay applies only to a result that a
+	// restarted agent could read from the container again.
+	resultWriteDelay = 50 * time.Millisecond
 )
 
-// conclude makes sure that the attempt has ended. It returns the result to report, or nil if none may be reported.
-// spooled is true if clients may need output that exists only on the node's disk. repeatable is true if a restarted
-// agent could read the same result from the container. conclude does not save such a result on disk.
+// conclude makes sure that the attempt has ended, and builds its result. It returns:
 //
-// Two attempts of a task must never run at the same time. So if another attempt may follow, conclude waits until Docker
-// has confirmed that the container has ended. Another attempt may follow an infrastructure failure or a pause. It may
-// also follow if the task is a sandbox that can resume from saved files, unless the sandbox was cancelled. In all other
-// cases, conclude waits at most confirmTimeout for the confirmation.
+//   - result, which is nil if no result may be reported.
+//   - spooled, which is true if clients may need output that exists only on the node's disk.
+//   - repeatable, which is true if a restarted agent could read the same result from the container. conclude writes the
+//     result to the journal only if it is not repeatable.
+//
+// Two attempts of a task must never run at the same time. So conclude waits until Docker confirms the container's end
+// in these cases, in which another attempt may follow:
+//
+//   - The outcome is an infrastructure failure or a pause.
+//   - The task is a sandbox that can resume from saved files, and it was not cancelled.
+//
+// In all other cases, conclude waits at most confirmTimeout for the confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
 	blameDisk(r.life.work, r.cfg.Disk, began, result)
@@ -35,8 +41,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.cfg.Health.AttemptInterrupted()
 	}
 	if result.Blame != "" && r.container.exists() {
-		// result.Blame names the cause of a failed start, so it is set only if the program has not started and never
-		// will. The container can therefore count as ended without a confirmation from Docker, which may be hanging.
+		// The program has not started and never will, because only a failed start sets result.Blame. The container can
+		// therefore count as ended without a confirmation from Docker, which may be hanging.
 		r.container.state = ended
 	}
 	if result.Outcome.Infrastructure() {
@@ -54,15 +60,15 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.ensureEndedSoon(r.life.agent)
 	}
 	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
-	// Release the attempt from the node's lease before uploading its result to the object store. The upload can take
-	// long, and the lease expires if the node loses contact with the leader meanwhile. That would discard the result of
-	// every attempt that is still under the lease. This attempt needs no lease, because its program has ended.
+	// The program has ended, so the attempt needs no lease any more. Release it before the upload to the object store,
+	// which can take long. If the node lost contact with the leader during the upload, the lease would expire and the
+	// result would be discarded.
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
 	result.Outputs = r.collection.collect(result.Outcome, r.upload)
 	mayRetry := r.assigned.Spec.MayRetry(result)
-	r.prepareKeeping(mayRetry)
+	r.setRetention(mayRetry)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
 	explainByDisk(r.life.work, r.cfg.Disk, &r.assigned, began, result)
@@ -89,8 +95,8 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	if spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
-	// A result is repeatable if the container can report the same exit status and output to a restarted agent. Such a
-	// result is saved on disk only if the leader is slow to acknowledge it (see report).
+	// A result is repeatable if the container can report the same exit status and output to a restarted agent. The
+	// method report writes a repeatable result to the journal only if the leader is slow to acknowledge it.
 	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore() && len(result.RefusedHosts) == 0
 	if !repeatable {
 		r.record.writeResult(result)
@@ -99,8 +105,10 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	return result, spooled, repeatable
 }
 
-// prepareKeeping tells the spool and the upload how much of the output must be kept, and for how long.
-func (r *Runner) prepareKeeping(mayRetry bool) {
+// setRetention sets how long the attempt's output stays on the node's disk. If another attempt may follow, the task's
+// record will not hold this attempt's output. setRetention then makes sure that even short output is written to the
+// disk and uploaded.
+func (r *Runner) setRetention(mayRetry bool) {
 	spec := &r.assigned.Spec
 	if !mayRetry {
 		r.output.entry.KeepFor(spec.Retention)
@@ -117,22 +125,23 @@ func (r *Runner) prepareKeeping(mayRetry bool) {
 // report sends the result to the leader, and waits for a limited time until the leader has committed it. When report
 // returns, the result is either committed or saved on the node's disk. Either way it survives a restart of the agent.
 func (r *Runner) report(result *task.Result, repeatable bool) {
-	answered := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
-	if r.await(answered, quickAnswer) {
+	acked := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
+	if r.awaitAck(acked, resultWriteDelay) {
 		return
 	}
 	if repeatable {
 		r.record.writeResult(result)
 	}
 	if r.container.exists() {
-		r.await(answered, answerTimeout)
+		r.awaitAck(acked, ackTimeout)
 	}
 }
 
-// await waits for the leader's answer. It returns false if the timeout passes or the agent stops first.
-func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
+// awaitAck waits until the leader acknowledges the result. It returns false if the timeout passes or the agent stops
+// first.
+func (r *Runner) awaitAck(acked <-chan struct{}, timeout time.Duration) bool {
 	select {
-	case <-answered:
+	case <-acked:
 		return true
 	case <-time.After(timeout):
 	case <-r.life.agent.Done():

@@ -14,17 +14,18 @@ import (
 var noSpaceMessages = []string{"no space left", "enospc", "disk is full", "disk full", "enough free space"}
 
 // blameDisk changes the blame for a failed start from BlameNode to BlameDisk if the disk was short of space during the
-// start. BlameNode would make the leader keep similar tasks of the same owner off this node. That is unnecessary,
-// because a node with a full disk already refuses tasks until it has space again.
+// start. BlameNode would make the leader keep the owner's similar tasks off this node. A full disk does not call for
+// that, because the node already refuses all tasks until it has space again.
 func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, result *task.Result) {
 	if result.Blame == task.BlameNode && result.Outcome == task.Interrupted && manager.WasShortSince(ctx, began) {
 		result.Blame = task.BlameDisk
 	}
 }
 
-// explainByDisk changes the result of a program that has failed while the disk was full. If others had filled the disk,
-// the outcome becomes task.Interrupted, so that the task is retried. If the task or its owner had filled the disk, or
-// if the task cannot be retried, explainByDisk only sets result.Reason and leaves the exit code as it is.
+// explainByDisk changes the result of a program that has failed while the disk was full:
+//
+//   - If the task or its owner had filled the disk, or if the task cannot be retried, it only sets result.Reason.
+//   - In all other cases, it also changes the outcome to task.Interrupted, so that the task is retried.
 func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, began time.Time, result *task.Result) {
 	failedByItself := result.Outcome == task.Exited && result.ExitCode != 0 && result.Exceeded == ""
 	if !failedByItself || a.Spec.Idle {

@@ -25,7 +25,7 @@ func (l *launcher) awaitFiles() (err error) {
 		return nil
 	}
 	defer l.stall.pause()()
-	l.endPreemption()
+	l.resumeBackground()
 	l.tar, err = l.arrival.Await(l.life.work)
 	if err != nil {
 		return err

@@ -37,21 +37,21 @@ var (
 // and a container, and checks before each step that the attempt may continue.
 type launcher struct {
 	Assignment
-	cfg           *Config
-	log           *slog.Logger
-	life          *lifetime
-	hosts         *HostKeeper
-	container     *container
-	record        *recorder
-	times         *timeline
-	starts        *pendingStarts
-	stall         *stallWatch
-	downloads     *downloads
-	held          *atomic.Pointer[runtime.Image] // see Runner.Image
-	arrival       *files.Arrival
-	sink          runtime.Sink
-	endPreemption func()
-	reserveMemory func() // makes warm containers give way to this attempt
+	cfg              *Config
+	log              *slog.Logger
+	life             *lifetime
+	hosts            *HostKeeper
+	container        *container
+	record           *recorder
+	times            *timeline
+	starts           *pendingStarts
+	stall            *stallWatch
+	downloads        *downloads
+	held             *atomic.Pointer[runtime.Image] // see Runner.Image
+	arrival          *files.Arrival
+	sink             runtime.Sink
+	resumeBackground func()
+	reserveMemory    func() // makes warm containers give way to this attempt
 
 	image        runtime.Image
 	tar          string // the path of the task's files, if it has any
@@ -103,7 +103,7 @@ func (l *launcher) keepPace() error {
 		return nil
 	}
 	defer l.stall.pause()()
-	l.endPreemption()
+	l.resumeBackground()
 	if err := l.AwaitTurn(l.life.work, l.ID); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (l *launcher) fetch() (err error) {
 // pull makes sure that the image is available and that the task may use it.
 func (l *launcher) pull() (runtime.Image, error) {
 	defer l.stall.pauseAndProbe(l.cfg.Health.TouchDisk)()
-	defer time.AfterFunc(slowImage, l.endPreemption).Stop()
+	defer time.AfterFunc(slowImage, l.resumeBackground).Stop()
 	progress, end := l.downloads.track(l.ID)
 	defer end()
 	l.held.Store(nil)

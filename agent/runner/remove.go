@@ -13,21 +13,24 @@ import (
 const (
 	// maxPostponed is how many containers may wait for their removal at the same time.
 	maxPostponed = 128
-	// postponeFor is the longest time that a container's removal is postponed. It is shorter than the container's
+	// maxRemovalDelay is the longest time that a container's removal is postponed. It is shorter than the container's
 	// lease. The fence watches a container until it is removed, and would have to kill it if the lease ran out first.
-	postponeFor = 5 * time.Second
-	// postponedPart limits the memory of the containers that wait for removal. The sum of their peak memory use must
-	// not exceed 1/postponedPart of the node's memory. The node already offers that memory to new tasks, but the
-	// containers' files may still occupy some of it, in /dev/shm or in the page cache.
-	postponedPart = 16
+	maxRemovalDelay = 5 * time.Second
+	// postponedMemoryDivisor limits the memory of the containers that wait for removal:
+	//
+	//	sum of their peak memory use <= the node's memory / postponedMemoryDivisor
+	//
+	// The node already offers their memory to new tasks, but their files may still occupy some of it, in /dev/shm or in
+	// the page cache.
+	postponedMemoryDivisor = 16
 	// A burst of task starts is over once burstGap has passed with no task starting. Shorter gaps occur within a burst,
 	// because the leader sends more tasks only after it has received the results of the previous ones.
 	burstGap = 100 * time.Millisecond
 )
 
-// removeFor is how long a runner keeps trying to remove a container. After that time, the container is left to the
-// agent's periodic cleanup (the sweeper).
-const removeFor = 10 * time.Minute
+// removeRetryLimit is how long a runner keeps trying to remove a container. After that time, the container is left to
+// the agent's periodic cleanup (the sweeper).
+const removeRetryLimit = 10 * time.Minute
 
 // remover removes the containers of a node. It removes only a few at a time, so that a slow Docker daemon still has
 // time for the running containers.
@@ -36,10 +39,10 @@ type remover struct {
 	burst burst
 }
 
-// remove tries to remove a container until it succeeds or removeFor has passed. If it fails, it marks the container as
-// a leftover, which the agent's periodic cleanup removes later.
+// remove tries to remove a container until it succeeds or removeRetryLimit has passed. If it fails, it marks the
+// container as a leftover, which the agent's periodic cleanup removes later.
 func (m *remover) remove(ctx context.Context, c *container) {
-	ctx, cancel := context.WithTimeout(ctx, removeFor)
+	ctx, cancel := context.WithTimeout(ctx, removeRetryLimit)
 	defer cancel()
 	pauses := retryPauses()
 	for ctx.Err() == nil {
@@ -68,11 +71,11 @@ func (m *remover) removeInTurn(ctx context.Context, c *container) error {
 type burst struct {
 	mu        sync.Mutex
 	starting  int
-	calm      chan struct{} // calm is closed when burst.starting drops to 0.
+	idle      chan struct{} // idle is closed when burst.starting drops to 0.
 	postponed int
-	// memory is the remaining memory budget, in bytes, for containers whose removal is postponed. A container's peak
-	// memory use is subtracted from it while that container waits.
-	memory int64
+	// memoryBudget is how many more bytes the containers that wait for removal may occupy. Each waiting container
+	// counts with its peak memory use.
+	memoryBudget int64
 }
 
 // enter records that an attempt is starting, which postpones the removal of containers. The attempt calls leave when it
@@ -82,13 +85,13 @@ func (b *burst) enter() (leave func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.starting++; b.starting == 1 {
-		b.calm = make(chan struct{})
+		b.idle = make(chan struct{})
 	}
 	return sync.OnceFunc(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.starting--; b.starting == 0 {
-			close(b.calm)
+			close(b.idle)
 		}
 	})
 }
@@ -101,22 +104,22 @@ func (b *burst) current() <-chan struct{} {
 	if b.starting == 0 {
 		return nil
 	}
-	return b.calm
+	return b.idle
 }
 
-// await delays the removal of a container while other attempts are starting, for at most postponeFor. memory is the
+// await delays the removal of a container while other attempts are starting, for at most maxRemovalDelay. memory is the
 // container's peak memory use in bytes. diskNeeded is closed when the disk is getting full. await then returns at once,
 // so that the removal frees the container's files.
 func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struct{}) {
-	if !b.count(1, memory) {
+	if !b.addPostponed(1, memory) {
 		return
 	}
-	defer b.count(-1, -memory)
-	ctx, cancel := context.WithTimeout(ctx, postponeFor)
+	defer b.addPostponed(-1, -memory)
+	ctx, cancel := context.WithTimeout(ctx, maxRemovalDelay)
 	defer cancel()
-	for calm := b.current(); calm != nil && ctx.Err() == nil; calm = b.current() {
+	for idle := b.current(); idle != nil && ctx.Err() == nil; idle = b.current() {
 		select {
-		case <-calm:
+		case <-idle:
 			_ = wait.Sleep(ctx, burstGap)
 		case <-diskNeeded:
 			return
@@ -125,14 +128,14 @@ func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struc
 	}
 }
 
-// count adds containers to b.postponed, and subtracts memory from the budget b.memory. Negative arguments undo that. If
-// maxPostponed or the budget would be exceeded, count changes nothing and returns false.
-func (b *burst) count(containers int, memory int64) bool {
+// addPostponed adds containers to b.postponed, and subtracts their memory from b.memoryBudget. Negative arguments undo
+// that. If maxPostponed or the budget would be exceeded, it changes nothing and returns false.
+func (b *burst) addPostponed(containers int, memory int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.postponed+containers > maxPostponed || memory > b.memory {
+	if b.postponed+containers > maxPostponed || memory > b.memoryBudget {
 		return false
 	}
-	b.postponed, b.memory = b.postponed+containers, b.memory-memory
+	b.postponed, b.memoryBudget = b.postponed+containers, b.memoryBudget-memory
 	return true
 }

@@ -18,10 +18,10 @@ func TestRemovalsWaitForABurstWithinLimits(t *testing.T) {
 		"no burst":         {0, 1, 0, 0},
 		"many containers":  {time.Second, 1, maxPostponed, time.Second + burstGap},
 		"large containers": {time.Second, 300, 3, time.Second + burstGap},
-		"constant load":    {time.Hour, 1, maxPostponed, postponeFor},
+		"constant load":    {time.Hour, 1, maxPostponed, maxRemovalDelay},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, began := &burst{memory: 1000}, time.Now()
+			b, began := &burst{memoryBudget: 1000}, time.Now()
 			defer time.AfterFunc(c.lasts, b.enter()).Stop()
 			synctest.Wait()
 			var waiting atomic.Int64
@@ -32,7 +32,7 @@ func TestRemovalsWaitForABurstWithinLimits(t *testing.T) {
 			}
 			synctest.Wait()
 			got := waiting.Load()
-			if all.Wait(); got != c.waiting || time.Since(began) != c.removedAll || b.memory != 1000 {
+			if all.Wait(); got != c.waiting || time.Since(began) != c.removedAll || b.memoryBudget != 1000 {
 				t.Errorf("%s: %d removals waited for %s, want %d for %s", name, got, time.Since(began), c.waiting, c.removedAll)
 			}
 		})

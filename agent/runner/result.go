@@ -30,7 +30,7 @@ const sigkilled = 137
 
 // resultOf converts the end of an attempt to its result.
 func resultOf(exit runtime.Exit, err error) *task.Result {
-	if u, ok := errors.AsType[unstarted](err); ok {
+	if u, ok := errors.AsType[notStartedError](err); ok {
 		result := resultOf(exit, u.error)
 		result.Blame = u.blame
 		return result

@@ -12,10 +12,10 @@
 // The runners of a node share a Factory, which limits how many of them collect files or remove containers at the same
 // time.
 //
-// The task's setting timeouts.run is enforced by ecs-init, the first process in the container. The leader enforces
-// timeouts.total and cancellations by asking the runner to stop the attempt. The runner then sends the stop signal, and
-// sends SIGKILL after the grace period. The journal records when that period ends, so that a restart of the agent does
-// not extend it. If there are several requests to stop, the first one decides the attempt's outcome.
+// ecs-init enforces the task's timeouts.run. The leader enforces timeouts.total and cancellations by asking the runner
+// to stop the attempt. The runner then sends the stop signal, and sends SIGKILL after the grace period. The journal
+// records when that period ends, so that a restart of the agent does not extend it. If there are several requests to
+// stop, the first one decides the attempt's outcome.
 package runner
 
 import (
@@ -59,7 +59,7 @@ type Assignment struct {
 	CID, Owner string
 	Trace      string // Trace is the task's trace context in the W3C traceparent format, or empty.
 	Store      upload.Place
-	// ImageKey lets the agent fetch the task's image if the cluster itself stores that image. Otherwise it is empty.
+	// ImageKey lets the agent fetch the task's stored image. It is empty if the task uses any other image.
 	ImageKey task.ImageKey
 	// AwaitTurn blocks until the rate limit of the task's batch lets the program start. It is nil if there is no rate
 	// limit.
@@ -108,7 +108,7 @@ type Factory struct {
 	cfg       Config
 	starts    pendingStarts
 	lastStart atomic.Pointer[time.Time] // lastStart is when a program last started on the node.
-	adoptions adoptions
+	adoptions adoptionLimiter
 	downloads downloads
 	collector collector
 	remover   *remover
@@ -116,22 +116,23 @@ type Factory struct {
 
 // NewFactory returns a Factory.
 func NewFactory(cfg Config) *Factory {
-	return &Factory{cfg: cfg, collector: newCollector(), adoptions: adoptions{turn: make(chan struct{}, 1)},
-		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / postponedPart}}}
+	return &Factory{cfg: cfg, collector: newCollector(), adoptions: adoptionLimiter{turn: make(chan struct{}, 1)},
+		remover: &remover{slots: make(chan struct{}, cfg.Removals),
+			burst: burst{memoryBudget: cfg.Memory / postponedMemoryDivisor}}}
 }
 
 // StopStarting keeps all runners from starting further programs. It returns when the starts that are already in
 // progress have finished, or when ctx ends.
 func (f *Factory) StopStarting(ctx context.Context) { f.starts.wait(ctx) }
 
-// Runner runs one attempt. Only one goroutine at a time may call Stop and EndForLeaving. Any
-// goroutine may call the other methods while Run is in progress.
+// Runner runs one attempt. Only one goroutine at a time may call Stop and EndForLeaving. Any goroutine may call the
+// other methods while Run is in progress.
 type Runner struct {
 	assigned  Assignment
 	cfg       *Config
 	starts    *pendingStarts
 	lastStart *atomic.Pointer[time.Time]
-	adoptions *adoptions
+	adoptions *adoptionLimiter
 	downloads *downloads
 	remover   *remover
 	log       *slog.Logger
@@ -139,8 +140,9 @@ type Runner struct {
 	hosts     *HostKeeper
 	use       use.Meter
 	arrival   *files.Arrival // arrival receives the task's input files. It is nil if no upload of files is expected.
-	// The field left holds the attempt's journal record from before an agent restart. It is nil for a new attempt.
-	left *journal.Record
+	// adopted is the journal record of an attempt that was taken over after an agent restart. It is nil for a new
+	// attempt.
+	adopted *journal.Record
 
 	// live holds the attempt's container once the program runs, and is nil before that.
 	live atomic.Pointer[runtime.Container]
@@ -159,10 +161,10 @@ type Runner struct {
 	times      timeline
 	output     output
 	collection collection
-	upload     *storer // upload sends the result to the object store. It is nil if the cluster has no such store.
-	// While an attempt starts, it preempts background work that would slow it down: starting warm containers and
-	// removing old containers. endPreemption lets the background work continue.
-	endPreemption func()
+	upload     *uploader // upload sends the result to the object store. It is nil if the cluster has no such store.
+	// resumeBackground lifts this attempt's hold on two kinds of background work: starting warm containers and removing
+	// old containers. That work is held back while an attempt starts, because it would slow the start down.
+	resumeBackground func()
 }
 
 // New returns the runner of a new attempt. ctx should outlive the attempt. When ctx ends, the runner gives up, and
@@ -175,8 +177,9 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
 		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec, a.Headers), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
-		// Write the program's stdout and stderr to disk before the container, which has the only lasting copy, goes
-		// away. An abandoned attempt reports no result, so its output is not needed.
+		// Write the program's stdout and stderr to disk before the container ends. Until then, the container has the
+		// only copy that survives an agent restart. An abandoned attempt reports no result, so its output is not
+		// needed.
 		if !r.life.abandoned() {
 			r.output.secure()
 		}
@@ -195,16 +198,16 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // Run runs the attempt, reports its result and removes its container. It returns true if the container was not removed,
 // and is left to the agent's periodic cleanup.
 //
-// When the attempt has ended, Run makes one call of over(result, spooled). The first argument is the result that Run
-// will report to the leader, or nil if it will report none. The second is true if the program's output has to stay on
-// the node's disk for clients to read.
-func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
+// Run calls onEnded once, when the attempt has ended. The argument result is what Run will report to the leader, or nil
+// if it will report nothing. spooled is true if the program's output has to stay on the node's disk for clients to
+// read.
+func (r *Runner) Run(onEnded func(result *task.Result, spooled bool)) (leftover bool) {
 	// Release the contexts of r.life. The attempt has ended by then, so this call abandons no work.
 	defer r.life.abandon(nil)
 	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
-	r.endPreemption = func() { calm(); started() }
-	defer r.endPreemption()
+	r.resumeBackground = func() { calm(); started() }
+	defer r.resumeBackground()
 	endHosts := r.hosts.keep(r.life.agent, r.log)
 	began := time.Now()
 	exit, err := r.execute()
@@ -214,19 +217,19 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 		r.upload.Close()
 	}
 	if result == nil {
-		over(nil, false)
+		onEnded(nil, false)
 	} else {
-		// If the program will be retried, clients that stream the task's output still read this attempt from the agent,
-		// even if the object store has it.
-		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
+		// If the program will be retried, this attempt's output stays on the node even if the object store has a copy.
+		// Clients that stream the task's output read it from the agent.
+		willRetry := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
 		if !spooled {
 			r.output.entry.EvictFirst()
 		}
-		over(result, again || spooled)
+		onEnded(result, willRetry || spooled)
 		r.report(result, repeatable)
 	}
 	if r.container.exists() {
-		r.endPreemption()
+		r.resumeBackground()
 		// Postpone the removal while other tasks are starting, so that it does not slow them down. If the task was told
 		// to stop, remove its container at once, because the reason may be that it filled the disk.
 		if r.life.work.Err() == nil && r.container.state == ended {
@@ -238,27 +241,32 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	return r.container.leftover
 }
 
-// execute runs the attempt until its program has ended or the attempt cannot continue. The error says why the attempt
-// has ended early. It is one of the following: a *Stopped, errLeaving, a *runtime.Failure, an error about an exceeded
-// limit, the reason why the attempt was abandoned, or an error from Docker.
+// execute runs the attempt until its program has ended or the attempt cannot continue. An error says why the attempt
+// has ended early, and is one of these:
+//
+//   - a *Stopped or errLeaving
+//   - a *runtime.Failure
+//   - an error about an exceeded limit, such as errRunTime
+//   - the reason why the attempt was abandoned
+//   - an error from Docker
 func (r *Runner) execute() (runtime.Exit, error) {
 	release := func() {}
 	defer func() { release() }()
 	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Reserved().Memory) })
 	var begin func() error
-	if r.left == nil {
+	if r.adopted == nil {
 		stall := newStallWatch(r.life.attempt, r.assigned.ID, r.lastStart, func() { reportStall(r.cfg, r.assigned.ID, r.Image()) })
 		begin = func() error { return r.launch(stall, reserve) }
 		r.output.create()
 	} else {
-		r.endPreemption()
+		r.resumeBackground()
 		reserve()
-		stdout, stderr := r.output.reopen(r.left.Output, r.log)
+		stdout, stderr := r.output.reopen(r.adopted.Output, r.log)
 		begin = func() error { return r.adopt(stdout, stderr) }
 	}
 	r.output.entry.ChargeTo(r.assigned.Owner)
 	r.record.base.Output = r.output.entry.Name()
-	r.upload = newStorer(&r.collection, r.cfg.Uploads)
+	r.upload = newUploader(&r.collection, r.cfg.Uploads)
 	defer r.output.awaitReader(r.life.attempt, r.assigned.Spec.AwaitReader)()
 	err := begin()
 	close(r.settled)
@@ -268,14 +276,16 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	if err != nil {
 		return runtime.Exit{}, err
 	}
-	w := waiter{assigned: &r.assigned, cfg: r.cfg, log: r.log, life: r.life, left: r.left, container: &r.container,
-		output: &r.output, record: &r.record, times: &r.times, endPreemption: r.endPreemption}
+	w := waiter{assigned: &r.assigned, cfg: r.cfg, log: r.log, life: r.life, adopted: r.adopted,
+		container: &r.container, output: &r.output, record: &r.record, times: &r.times,
+		resumeBackground: r.resumeBackground}
 	return w.wait()
 }
 
 func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
-		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.output.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory,
+		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.output.sink(),
+		resumeBackground: r.resumeBackground, reserveMemory: reserveMemory,
 		stall: stall, held: &r.image, downloads: r.downloads}
 	defer l.dropFiles()
 	if err := l.diagnose(l.launch()); err != nil {
@@ -350,7 +360,7 @@ func (r *Runner) Saved() bool { return r.life.saved() }
 
 // EndForLeaving ends the attempt because the node is leaving the cluster. If the program has not ended yet, the attempt
 // reports no result to the leader. If it has ended, EndForLeaving cuts short the collection and upload of its files,
-// and the result is normally still reported (see storer.finish).
+// and the result is normally still reported (see uploader.finish).
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
 	switch cut := r.collection.cancel.Load(); {

@@ -124,7 +124,7 @@ func (w *stallWatch) end() (permitted bool) {
 // reportStall reports a start that hangs. The leader ignores the runner's own report, if that ever comes.
 func reportStall(cfg *Config, id task.AttemptID, image runtime.Image) {
 	cfg.Health.AttemptInterrupted()
-	result := resultOf(runtime.Exit{}, unstarted{errStalled, task.BlameNode})
+	result := resultOf(runtime.Exit{}, notStartedError{errStalled, task.BlameNode})
 	result.ImageDigest = image.Digest
 	cfg.Reporter.Finished(id, time.Time{}, result, task.Timings{}, time.Now())
 }

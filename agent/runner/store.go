@@ -12,71 +12,75 @@ import (
 	"ecs/internal/task"
 )
 
-// lastUpload is how long the upload of a result may continue after the node has begun to leave the cluster. An upload
+// uploadGrace is how long the upload of a result may continue after the node has begun to leave the cluster. An upload
 // of result files gets the same extra time if the task is stopped during that upload.
-const lastUpload = 3 * time.Second
+const uploadGrace = 3 * time.Second
 
 // reasonIncomplete tells the user why a result has less output or fewer files than the task's limits allow.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no space for them"
 
-// leastWait is the minimum time for which a task of a batch keeps trying to upload its result while the object store is
-// failing. Such tasks wait because the results of a whole batch might not fit on the node's disk.
-const leastWait = 10 * time.Minute
+// minStoreWait is the minimum time for which a task of a batch keeps trying to upload its result while the object store
+// is failing. Tasks of a batch wait because the results of a whole batch might not fit on the node's disk.
+const minStoreWait = 10 * time.Minute
 
-// storer uploads the result of an attempt to the object store, and decides what happens if the upload fails.
-type storer struct {
+// uploader uploads the result of an attempt to the object store, and decides what happens if the upload fails.
+type uploader struct {
 	*upload.Attempt
 	collection *collection
 	incomplete bool        // incomplete means that result files were left out because the object store failed.
 	gaveUp     atomic.Bool // gaveUp means that the upload took too long. The result is discarded and the task reruns.
 }
 
-// newStorer returns a storer that has begun to upload the program's stdout and stderr. It returns nil if the cluster
-// has no object store.
-func newStorer(c *collection, uploads *upload.Service) *storer {
+// newUploader returns an uploader that has begun to upload the program's stdout and stderr. It returns nil if the
+// cluster has no object store.
+func newUploader(c *collection, uploads *upload.Service) *uploader {
 	if c.assigned.Store.URL == "" {
 		return nil
 	}
 	// The cancel function is not needed, because ctx ends together with the attempt.
-	ctx, _ := afterGrace(c.life.attempt, c.life.staying, lastUpload)
-	return &storer{collection: c, Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
+	ctx, _ := afterGrace(c.life.attempt, c.life.staying, uploadGrace)
+	return &uploader{collection: c,
+		Attempt: uploads.Begin(ctx, c.assigned.Store, c.output.entry, c.assigned.Spec.MaxOutput, c.log)}
 }
 
-// spares reports whether the attempt should wait for a failing object store to recover, instead of keeping its result
-// on the node's disk. Space for results on that disk is limited, so the result might be truncated, or older results
-// might be deleted to make room. Only tasks of a batch wait, because a batch can produce enough results to fill any
-// disk before they are read.
-func (s *storer) spares() bool {
+// shouldWaitForStore reports whether the attempt should wait for a failing object store to recover, instead of keeping
+// its result on the node's disk. Only tasks of a batch wait, because a batch can produce enough results to fill any
+// disk before they are read. On a full disk, the result would be truncated, or older results would be deleted to make
+// room.
+func (s *uploader) shouldWaitForStore() bool {
 	c := s.collection
 	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
 }
 
-// waitsLonger reports whether an attempt should keep waiting for a failing object store. The wait is limited, because
-// the attempt's CPU and memory stay reserved meanwhile. The limit is the program's run time or leastWait, whichever is
-// longer. Once it has passed, waitsLonger sets gaveUp so that the task runs again, unless the task may run only once.
-func (s *storer) waitsLonger() bool {
+// keepWaiting reports whether the attempt still has time to wait for a failing object store. It may wait for
+// max(minStoreWait, the program's run time) after the program's end. The wait is limited, because the attempt's CPU and
+// memory stay reserved meanwhile.
+//
+// When the time is up and the task is at_least_once, keepWaiting sets gaveUp, so that the task runs again.
+func (s *uploader) keepWaiting() bool {
 	c := s.collection
-	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(leastWait, c.times.Run) {
+	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(minStoreWait, c.times.Run) {
 		return true
 	}
 	s.gaveUp.Store(c.assigned.Spec.Delivery == task.AtLeastOnce)
 	return false
 }
 
-// collect uploads the task's result files to the object store. The parameter cut is a context that ends if the task is
-// stopped or the node leaves the cluster. The upload may then continue for the duration lastUpload. If the upload fails
-// or is cancelled, collect keeps as many files as possible on the node's disk instead.
-func (s *storer) collect(cut context.Context) (task.Outputs, error) {
-	uploading, cancel := afterGrace(s.collection.life.attempt, cut, lastUpload)
+// collect uploads the task's result files to the object store. If the upload fails or is cancelled, collect keeps as
+// many files as possible on the node's disk instead.
+//
+// interrupt ends if the task is stopped or the node leaves the cluster. The upload may then continue for uploadGrace.
+func (s *uploader) collect(interrupt context.Context) (task.Outputs, error) {
+	uploading, cancel := afterGrace(s.collection.life.attempt, interrupt, uploadGrace)
 	defer cancel()
-	for spares := s.spares(); ; {
-		s.collection.output.entry.SpareOthers(spares)
+	for waitForStore := s.shouldWaitForStore(); ; {
+		s.collection.output.entry.SpareOthers(waitForStore)
 		s.incomplete = false
-		kept, stalled, err := s.try(cut, uploading)
-		if !spares || !stalled || s.collection.life.abandoned() {
+		kept, stalled, err := s.try(interrupt, uploading)
+		if !waitForStore || !stalled || s.collection.life.abandoned() {
 			return kept, err
 		}
-		if spares = s.spares() && cut.Err() == nil && s.waitsLonger(); s.gaveUp.Load() {
+		if waitForStore = s.shouldWaitForStore() && interrupt.Err() == nil && s.keepWaiting(); s.gaveUp.Load() {
 			return kept, err
 		}
 	}
@@ -84,7 +88,7 @@ func (s *storer) collect(cut context.Context) (task.Outputs, error) {
 
 // try uploads the task's result files. If the upload fails, it copies them to the node's disk instead. stalled is true
 // if the object store did not accept the files in time, and not all of them could be kept on the disk either.
-func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
+func (s *uploader) try(interrupt, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	c := s.collection
 	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, Silence: collectTimeout,
 		Bytes: c.assigned.Spec.OutputsLimit(), Room: c.output.spool.TarRoom()}
@@ -96,20 +100,20 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 		c.output.entry.SpareOthers(false)
 		// The error came from reading the container, not from the object store. The container may simply have too many
 		// files. So copy the files to the node's disk instead, up to the smaller limits that apply there.
-		kept, err = c.collectLeast()
+		kept, err = c.collectFallback()
 		return kept, false, err
 	}
 	limits := collect.Limits{Bytes: min(job.Bytes, c.output.spool.TarRoom()), Entries: task.MaxStoredEntries}
-	kept, err = c.collectToSpool(cut, limits)
+	kept, err = c.collectToSpool(interrupt, limits)
 	if err != nil {
 		limits = c.spoolLimits()
-		kept, err = c.collectLeast()
+		kept, err = c.collectFallback()
 	}
 	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
 		return kept, false, nil // The node's disk now holds every file that an upload would have included.
 	}
 	stalled = true
-	if !final && cut.Err() == nil {
+	if !final && interrupt.Err() == nil {
 		job.Room = 0
 		stored, _, err := s.Files(uploading, job)
 		if err == nil {
@@ -126,10 +130,10 @@ func (s *storer) try(cut, uploading context.Context) (kept task.Outputs, stalled
 //
 //   - The attempt has given up waiting for the store.
 //   - The node is leaving the cluster, the result is incomplete, and the task is allowed to run more than once.
-func (s *storer) finish(result *task.Result) {
+func (s *uploader) finish(result *task.Result) {
 	c := s.collection
 	persist := func(fitsSpool bool) bool {
-		return s.spares() && (!fitsSpool || c.output.spool.HalfFull()) && s.waitsLonger()
+		return s.shouldWaitForStore() && (!fitsSpool || c.output.spool.HalfFull()) && s.keepWaiting()
 	}
 	whole := s.Finish(result, persist) && !s.incomplete
 	c.times.addOutput()
@@ -146,12 +150,12 @@ func (s *storer) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a child context of parent. Once signal has ended and grace has passed, the child is cancelled with
-// signal's cause.
-func afterGrace(parent, signal context.Context, grace time.Duration) (context.Context, func()) {
+// afterGrace returns a child context of parent that is cancelled when the duration grace has passed since the end of
+// trigger. The child then has the cause of trigger.
+func afterGrace(parent, trigger context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
-	unwatch := context.AfterFunc(signal, func() {
-		late := time.AfterFunc(grace, func() { cancel(context.Cause(signal)) })
+	unwatch := context.AfterFunc(trigger, func() {
+		late := time.AfterFunc(grace, func() { cancel(context.Cause(trigger)) })
 		context.AfterFunc(ctx, func() { late.Stop() })
 	})
 	return ctx, func() { unwatch(); cancel(nil) }

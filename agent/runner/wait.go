@@ -33,16 +33,16 @@ type waitResult struct {
 // waiter waits for the end of a program that runs, and brings that end about if the attempt is stopped
 // or exceeds its time limit. It belongs to the runner's goroutine.
 type waiter struct {
-	assigned      *Assignment
-	cfg           *Config
-	log           *slog.Logger
-	life          *lifetime
-	left          *journal.Record // see Runner
-	container     *container
-	output        *output
-	record        *recorder
-	times         *timeline
-	endPreemption func()
+	assigned         *Assignment
+	cfg              *Config
+	log              *slog.Logger
+	life             *lifetime
+	adopted          *journal.Record // see Runner
+	container        *container
+	output           *output
+	record           *recorder
+	times            *timeline
+	resumeBackground func()
 }
 
 // wait waits until the program has ended, its time limit is reached, or it is stopped or
@@ -72,7 +72,7 @@ func (w *waiter) wait() (runtime.Exit, error) {
 			}
 			return e.exit, err
 		case <-running.C:
-			w.endPreemption()
+			w.resumeBackground()
 			w.cfg.Reporter.Running(w.assigned.ID, w.times.startedAt)
 			w.output.securing.Go(w.output.entry.Secure) // the output then survives the loss of both agent and container
 		case <-limit:
@@ -102,7 +102,7 @@ func (w *waiter) reportAfter() time.Duration {
 // not do so at the run limit.
 func (w *waiter) limitLeft() time.Duration {
 	left := w.assigned.Spec.Timeouts.Run + w.assigned.Spec.Timeouts.AfterStop(0) + limitSlack - time.Since(w.times.startedAt)
-	if w.left != nil {
+	if w.adopted != nil {
 		left = max(left, drainTimeout) // an adopted program may have ended long ago
 	}
 	return left
@@ -164,7 +164,7 @@ func (w *waiter) awaitStopped(exits <-chan waitResult, why error) (e waitResult,
 	}
 	// An earlier process has sent the signal right after it had written its record. A second
 	// signal makes many programs abort their clean-up.
-	sent := w.left != nil && w.left.Stop != nil
+	sent := w.adopted != nil && w.adopted.Stop != nil
 	pauses := retryPauses()
 	limit, again := time.NewTimer(time.Until(*killAt)), time.NewTimer(0)
 	defer limit.Stop()
