@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// silenceTimeout is how long an attempt waits for its files while no data arrives. arrivalTimeout limits the whole
-	// wait, even if data keeps arriving.
+	// silenceTimeout is how long an attempt waits for its input files while no data arrives.
 	silenceTimeout = time.Minute
+	// arrivalTimeout limits the whole wait for the input files, even if data keeps arriving.
 	arrivalTimeout = time.Hour
 	// diskFullTimeout is how long an attempt waits for disk space for its input files. The attempt then fails, so that
 	// the task can run on another node.
@@ -31,8 +31,9 @@ var (
 	ErrNeverReady = errors.New("the attempt has ended before it needed its files")
 	// ErrReplaced means that an upload was cancelled because a newer request sends the files of the same task.
 	ErrReplaced = errors.New("another request sends the files of this task now")
-	// ErrStoreFails means that the cluster has the files, but can't read them from its object store now. An upload
-	// that fails with this error ends the attempt, so that the attempt holds no CPU and memory during the outage.
+	// ErrStoreFails means that the files are in the cluster's object store, which cannot be read at the moment. An
+	// upload that fails with this error ends the attempt, so that the attempt holds no CPU and memory during the
+	// outage.
 	ErrStoreFails = errors.New("the task's files can't be read now, because the cluster's object store fails")
 )
 
@@ -40,23 +41,23 @@ var (
 // begin before the attempt is ready for the files. After a broken connection the client may begin a new upload, which
 // cancels the earlier ones.
 type Arrival struct {
-	space Space
-	ready chan struct{} // ready is closed when the attempt is ready for its files.
-	over  chan struct{} // over is closed when the attempt has stopped waiting.
-	turn  chan struct{} // turn is a semaphore that lets only one call of Receive proceed at a time.
+	space      Space
+	ready      chan struct{} // ready is closed when the attempt is ready for its files.
+	done       chan struct{} // done is closed when the attempt has stopped waiting.
+	uploadSlot chan struct{} // uploadSlot is a semaphore that lets only one call of Receive proceed at a time.
 
 	mu sync.Mutex
-	// replace cancels the current upload. It is called when a new upload begins, and is nil before the first one.
-	replace context.CancelCauseFunc
-	// heard is the time at which an upload last delivered data.
-	heard time.Time
-	// problem says why the last upload failed.
-	problem string
-	// full is the time at which uploads began to fail because the disk is full. It is reset to zero when an upload
-	// fails for another reason.
-	full time.Time
-	// unwritable means that the last upload failed on a disk error other than a full disk.
-	unwritable bool
+	// cancelUpload cancels the current upload. It is called when a new upload begins, and is nil before the first one.
+	cancelUpload context.CancelCauseFunc
+	// lastProgress is when Await was called, an upload began or data arrived, whichever happened last.
+	lastProgress time.Time
+	// lastFailure says why the last upload failed.
+	lastFailure string
+	// diskFullSince is when uploads began to fail because the disk is full. It is reset to zero when an upload fails
+	// for another reason.
+	diskFullSince time.Time
+	// diskError means that the last upload failed on a disk error other than a full disk.
+	diskError bool
 	// storeFails means that the last upload failed with ErrStoreFails.
 	storeFails bool
 	// path is the path of the tar archive that holds the input files. It is "" until the archive has arrived.
@@ -65,24 +66,25 @@ type Arrival struct {
 
 // NewArrival returns an Arrival for one attempt's input files. Uploads to it block until the attempt calls Await.
 func NewArrival(space Space) *Arrival {
-	return &Arrival{space: space, ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
+	return &Arrival{space: space, ready: make(chan struct{}), done: make(chan struct{}),
+		uploadSlot: make(chan struct{}, 1)}
 }
 
 // Close stops waiting for the files. It returns the path of their tar, or "" if the tar has not arrived.
 func (a *Arrival) Close() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !wait.IsClosed(a.over) {
-		close(a.over)
+	if !wait.IsClosed(a.done) {
+		close(a.done)
 	}
 	return a.path
 }
 
-// note records that the upload is making progress. The attempt gives up after silenceTimeout without progress.
-func (a *Arrival) note() {
+// noteProgress restarts the silenceTimeout after which the attempt stops waiting for its files.
+func (a *Arrival) noteProgress() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.heard = time.Now()
+	a.lastProgress = time.Now()
 }
 
 // Receive stores one upload of the task's input files, a tar archive, in dir. It waits until the attempt is ready for
@@ -91,77 +93,77 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	a.mu.Lock()
-	if a.replace != nil {
-		a.replace(ErrReplaced)
+	if a.cancelUpload != nil {
+		a.cancelUpload(ErrReplaced)
 	}
-	a.replace = cancel
+	a.cancelUpload = cancel
 	a.mu.Unlock()
-	if wait.Send(ctx, a.turn, struct{}{}) != nil {
+	if wait.Send(ctx, a.uploadSlot, struct{}{}) != nil {
 		return context.Cause(ctx)
 	}
-	defer func() { <-a.turn }()
+	defer func() { <-a.uploadSlot }()
 	select {
 	case <-a.ready:
-	case <-a.over:
+	case <-a.done:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if wait.IsClosed(a.over) && !wait.IsClosed(a.ready) {
+	if wait.IsClosed(a.done) && !wait.IsClosed(a.ready) {
 		return ErrNeverReady
 	}
-	if wait.IsClosed(a.over) {
+	if wait.IsClosed(a.done) {
 		return ErrNotAwaited
 	}
-	a.note()
+	a.noteProgress()
 	if err := begin(); err != nil {
 		return err
 	}
 	path, err := Receive(ctx, dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits(), a.space)
-	if err == nil && !a.take(path) {
+	if err == nil && !a.accept(path) {
 		err = errors.Join(ErrNotAwaited, os.Remove(path))
 	}
-	if err != nil && !errors.Is(err, ErrReplaced) && a.failed(err) {
+	if err != nil && !errors.Is(err, ErrReplaced) && a.recordFailure(err) {
 		a.Close()
 	}
 	return err
 }
 
-// failed records why an upload has failed. It returns true if the attempt should stop waiting, because the object
-// store fails or the disk has been full for too long.
-func (a *Arrival) failed(err error) bool {
+// recordFailure remembers why an upload has failed. It returns true if the attempt should stop waiting, because the
+// object store is failing or the disk has been full for diskFullTimeout.
+func (a *Arrival) recordFailure(err error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.problem, a.unwritable = problemOf(err), errors.As(err, new(*fs.PathError))
+	a.lastFailure, a.diskError = describeFailure(err), errors.As(err, new(*fs.PathError))
 	a.storeFails = errors.Is(err, ErrStoreFails)
 	if !errors.Is(err, ErrDiskFull) {
-		a.full = time.Time{}
+		a.diskFullSince = time.Time{}
 		return a.storeFails
 	}
-	if a.full.IsZero() {
-		a.full = time.Now()
+	if a.diskFullSince.IsZero() {
+		a.diskFullSince = time.Now()
 	}
-	return time.Since(a.full) >= diskFullTimeout
+	return time.Since(a.diskFullSince) >= diskFullTimeout
 }
 
-// problemOf describes a failed upload for the task's result, which users can read. Disk errors and connection errors
-// are replaced by a general message, because they would reveal the node's paths and addresses.
-func problemOf(err error) string {
+// describeFailure describes a failed upload for the task's result, which users can read. Disk errors and connection
+// errors get a general message, because their texts would reveal the node's paths and addresses.
+func describeFailure(err error) string {
 	if errors.As(err, new(*Refused)) {
 		return err.Error()
 	}
 	return "they came only in part"
 }
 
-// take accepts the uploaded archive at path, and wakes the attempt that is waiting for these input files. It returns
-// false if the attempt has stopped waiting.
-func (a *Arrival) take(path string) bool {
+// accept hands the uploaded archive at path to the waiting attempt. It returns false if the attempt has stopped
+// waiting.
+func (a *Arrival) accept(path string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if wait.IsClosed(a.over) {
+	if wait.IsClosed(a.done) {
 		return false
 	}
 	a.path = path
-	close(a.over)
+	close(a.done)
 	return true
 }
 
@@ -178,7 +180,7 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 		if s.rest, err = s.next(s.ctx); err != nil {
 			return 0, err
 		}
-		s.to.note()
+		s.to.noteProgress()
 	}
 	n = copy(p, s.rest)
 	s.rest = s.rest[n:]
@@ -188,18 +190,18 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 // Await waits for the task's input files, and returns the path of their tar archive. Calls of Receive block until Await
 // has been called. Await may be called only once.
 func (a *Arrival) Await(ctx context.Context) (path string, err error) {
-	a.note()
+	a.noteProgress()
 	close(a.ready)
 	whole, silence := time.NewTimer(arrivalTimeout), time.NewTimer(silenceTimeout)
 	defer whole.Stop()
 	defer silence.Stop()
 	for {
 		select {
-		case <-a.over:
+		case <-a.done:
 			return a.end("")
 		case <-silence.C:
 			a.mu.Lock()
-			left := silenceTimeout - time.Since(a.heard)
+			left := silenceTimeout - time.Since(a.lastProgress)
 			a.mu.Unlock()
 			if left > 0 {
 				silence.Reset(left)
@@ -214,26 +216,26 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the uploaded archive. If the archive has not arrived, end returns an error
-// that includes the text why. If the last upload failed because of the node's disk, the error reports the disk problem
-// instead.
+// end stops waiting and returns the path of the uploaded archive, or an error if the archive has not arrived. If the
+// node's disk or the object store made the last upload fail, the error says so. Any other error includes the argument
+// why, which names the timeout that has expired.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.full.IsZero() {
+	if !a.diskFullSince.IsZero() {
 		return "", ErrDiskFull // A full disk is the node's fault, so the task is retried.
 	}
 	if a.storeFails {
 		return "", &runtime.Failure{Outcome: task.ImageUnavailable, Blame: task.BlameSource, Err: ErrStoreFails}
 	}
-	if a.unwritable {
-		return "", errors.New("the node can't store the files of the task: " + a.problem)
+	if a.diskError {
+		return "", errors.New("the node can't store the files of the task: " + a.lastFailure)
 	}
-	if a.problem != "" {
-		why += "; before that: " + a.problem
+	if a.lastFailure != "" {
+		why += "; before that: " + a.lastFailure
 	}
 	return "", &runtime.Failure{Outcome: task.StartFailed, Cause: runtime.InTask, Reason: "the files that the task waits for did not arrive: " + why}
 }

@@ -2,11 +2,14 @@
 // trusted. Receive checks the tar while it arrives, so that the caller learns at once if the tar is refused, and why.
 // The memory that Receive uses does not depend on the size of the files.
 //
-// A small tar is part of the task's request (files_tar), and is therefore stored in the Raft log. A large tar is sent
-// after the request (await_files), and a control node forwards it to the agent that runs the task. In both cases the
-// agent checks and stores the tar, and links it into the container's directory /.ecs. The container's first process,
-// ecs-init, unpacks the tar and makes the program's user the owner of the files. If the stored tar is damaged, the
-// attempt ends as interrupted before its program starts.
+// The tar reaches the agent in one of two ways:
+//
+//   - A small tar is part of the task's request (files_tar), and is therefore stored in the Raft log.
+//   - A large tar is sent after the request (await_files). A control node forwards it to the agent that runs the task.
+//
+// The agent checks and stores the tar, and links it into the container's directory /.ecs. There ecs-init unpacks it and
+// makes the program's user the owner of the files. If the stored tar is damaged, the attempt ends as interrupted before
+// its program starts.
 package files
 
 import (
@@ -65,7 +68,7 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 	f := newTarFile(ctx, created, space)
 	sum := newChecksum()
 	out := bufio.NewWriterSize(io.MultiWriter(f, sum), buffer)
-	arriving := &source{from: from, left: l.Bytes}
+	arriving := &limitedReader{from: from, left: l.Bytes}
 	if err = store(out, arriving, l, &f.size.Inodes); err != nil {
 		// Prefer the error from reading the sender's data, because that error explains why the tar ended early.
 		err = cmp.Or(arriving.err, err)
@@ -93,7 +96,7 @@ func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 		if err != nil {
 			return damaged(err)
 		}
-		from = &source{from: decompressed{plain}, left: l.Bytes}
+		from = &limitedReader{from: gzipReader{plain}, left: l.Bytes}
 	}
 	if err := check(io.TeeReader(from, out), l, entries); err != nil {
 		return err
@@ -103,10 +106,10 @@ func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 	return err
 }
 
-// decompressed wraps a gzip reader, and turns its errors into *Refused errors.
-type decompressed struct{ from io.Reader }
+// gzipReader wraps a gzip reader, and turns its errors into *Refused errors.
+type gzipReader struct{ from io.Reader }
 
-func (d decompressed) Read(p []byte) (int, error) {
+func (d gzipReader) Read(p []byte) (int, error) {
 	n, err := d.from.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = damaged(err)
@@ -116,14 +119,14 @@ func (d decompressed) Read(p []byte) (int, error) {
 
 func damaged(err error) error { return refused("what arrived is not a complete gzip file: %v", err) }
 
-// source reads an arriving tar, and fails once the tar exceeds its size limit.
-type source struct {
+// limitedReader reads an arriving tar, and fails once the tar exceeds its size limit.
+type limitedReader struct {
 	from io.Reader
 	left int64
 	err  error // err is the first error other than io.EOF.
 }
 
-func (s *source) Read(p []byte) (int, error) {
+func (s *limitedReader) Read(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
 	}

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// smallBytes is the size up to which a tar is stored without reserving disk space. A node that takes tasks always
-	// has that much space free.
-	smallBytes = 4 << 20
+	// unreservedBytes is the size up to which a tar is stored without reserving disk space. A node that takes tasks
+	// always has that much space free.
+	unreservedBytes = 4 << 20
 	// spaceTimeout is how long an upload waits for disk space. It must be well below silenceTimeout. The upload reads
 	// no data while it waits, and an attempt gives up on its input files after silenceTimeout without data.
 	spaceTimeout = 20 * time.Second
@@ -39,19 +39,20 @@ type tarFile struct {
 	space Space
 
 	// size counts the bytes and the entries of the tar so far. Unpacking the tar will need as much space again.
-	size        disk.Amount
-	allowed     int64 // allowed is the size in bytes that the tar may reach before more disk space has to be reserved.
-	reservation *disk.Reservation
+	size disk.Amount
+	// reservedUpTo is the size in bytes that the tar may reach before more disk space has to be reserved.
+	reservedUpTo int64
+	reservation  *disk.Reservation
 }
 
 func newTarFile(ctx context.Context, file *os.File, space Space) *tarFile {
-	return &tarFile{File: file, ctx: ctx, space: space, allowed: smallBytes}
+	return &tarFile{File: file, ctx: ctx, space: space, reservedUpTo: unreservedBytes}
 }
 
 // Write implements io.Writer. It fails with ErrDiskFull if the disk has no space for the tar and its unpacked files.
 func (f *tarFile) Write(p []byte) (int, error) {
 	f.size.Bytes += int64(len(p))
-	if f.size.Bytes > f.allowed {
+	if f.size.Bytes > f.reservedUpTo {
 		if err := f.reserveNextPiece(int64(len(p))); err != nil {
 			return 0, err
 		}
@@ -63,12 +64,16 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves disk space so that the tar can grow by another disk.NextPiece bytes. It also reserves space
-// for the current Write, whose size is the parameter unwritten, and for the files that will be unpacked from the tar.
-func (f *tarFile) reserveNextPiece(unwritten int64) error {
+// reserveNextPiece reserves disk space so that the tar can grow by another piece (see disk.NextPiece). The reservation
+// is the sum of:
+//
+//   - writeSize + piece, for the part of the tar that is not on the disk yet. writeSize is the size of the current
+//     Write.
+//   - f.reservedUpTo, for the files that will be unpacked from the whole tar.
+func (f *tarFile) reserveNextPiece(writeSize int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
-	f.allowed = f.size.Bytes + piece
-	need := disk.Amount{Bytes: f.allowed + unwritten + piece, Inodes: f.size.Inodes}
+	f.reservedUpTo = f.size.Bytes + piece
+	need := disk.Amount{Bytes: f.reservedUpTo + writeSize + piece, Inodes: f.size.Inodes}
 
 	ctx, cancel := context.WithTimeout(f.ctx, spaceTimeout)
 	defer cancel()

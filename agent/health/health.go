@@ -27,9 +27,10 @@ const (
 	// slowProbes is how many consecutive probes have to time out before the node is unhealthy. One timeout is not
 	// enough, because a probe can be slow while the machine starts many containers.
 	slowProbes = 2
-	// imagesEvery is the interval between regular updates of the list of images, which the leader uses to place tasks.
-	// imagesPause is the minimum pause between two updates.
+	// imagesEvery is the interval between regular updates of the list of the node's images. The leader uses that list
+	// to place tasks.
 	imagesEvery = 30 * time.Second
+	// imagesPause is the minimum time between two updates of the list of images.
 	imagesPause = 5 * time.Second
 )
 
@@ -46,41 +47,40 @@ type Config struct {
 // Monitor knows whether the node can take tasks, and which images the node has. Its methods are safe for concurrent
 // use.
 type Monitor struct {
-	cfg      Config
-	changed  chan struct{} // changed signals that the result of State has changed.
-	features chan struct{} // features signals that the container engine's features have changed.
-	// missing signals that an attempt uses an image that is not yet in the list of the node's images.
-	missing chan struct{}
-	failed  chan struct{} // failed signals that an attempt was interrupted, so the engine may be down.
+	cfg             Config
+	stateChanged    chan struct{} // stateChanged signals that the result of State has changed.
+	featuresChanged chan struct{} // featuresChanged signals that the container engine's features have changed.
+	imageMissing    chan struct{} // imageMissing signals that an attempt uses an image that mu.images lacks.
+	interrupted     chan struct{} // interrupted signals that an attempt was interrupted, so the engine may be down.
 
 	mu struct {
 		sync.Mutex
-		engine  runtime.Engine
-		unfit   string // unfit says why the engine cannot run tasks.
-		journal string // journal says why the agent cannot record its attempts on disk.
-		disk    string // disk says why the node's disks allow no new tasks.
-		// outer says why Config.Unfit allows no new tasks. If Config.Unfit changes its text while the problem lasts,
-		// outer keeps the first text. Otherwise the leader would have to commit each new text to the Raft log.
-		outer   string
-		leaving string
-		images  []string
-		version int // version counts the changes of the images field.
+		engine         runtime.Engine
+		engineProblem  string // engineProblem says why the container engine cannot run tasks.
+		journalProblem string // journalProblem says why the agent cannot write its journal of attempts.
+		diskProblem    string // diskProblem says why the node's disks allow no new tasks.
+		// externalProblem is the reason from Config.Unfit. It keeps the first text for as long as the problem lasts,
+		// because the leader would have to commit each new text to the Raft log.
+		externalProblem string
+		leaving         string
+		images          []string
+		imagesVersion   int // imagesVersion counts the changes of images.
 	}
 }
 
 // New returns a Monitor, which checks nothing until Monitor.Run is called.
 func New(cfg Config) *Monitor {
-	return &Monitor{cfg: cfg, changed: make(chan struct{}, 1), features: make(chan struct{}, 1),
-		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
+	return &Monitor{cfg: cfg, stateChanged: make(chan struct{}, 1), featuresChanged: make(chan struct{}, 1),
+		imageMissing: make(chan struct{}, 1), interrupted: make(chan struct{}, 1)}
 }
 
 // StateChanged returns a channel that receives a signal when the result of State has changed. The agent then sends a
 // heartbeat to the leader at once.
-func (h *Monitor) StateChanged() <-chan struct{} { return h.changed }
+func (h *Monitor) StateChanged() <-chan struct{} { return h.stateChanged }
 
 // FeaturesChanged returns a channel that receives a signal when the engine's features have changed. The leader then
 // needs a new description of the node.
-func (h *Monitor) FeaturesChanged() <-chan struct{} { return h.features }
+func (h *Monitor) FeaturesChanged() <-chan struct{} { return h.featuresChanged }
 
 // Run checks periodically that the container engine works and that the agent can record its attempts on disk. It also
 // keeps the list of the node's images up to date. It returns when ctx ends.
@@ -89,20 +89,21 @@ func (h *Monitor) Run(ctx context.Context) {
 	defer probe.Stop()
 	defer list.Stop()
 	var probed, looked time.Time
-	slow := 0
+	timeouts := 0
 	for {
 		select {
 		case <-probe.C:
-			slow = h.probe(ctx, slow)
+			timeouts = h.probe(ctx, timeouts)
 			h.checkJournal()
 			probed = time.Now()
 			probe.Reset(probeEvery)
-		case <-h.failed:
-			// Probe early only if the last probe did not time out. A busy engine needs the full interval to recover.
-			if slow == 0 {
+		case <-h.interrupted:
+			// Probe early only if no probe has timed out since the last successful one. A busy engine needs the full
+			// interval to recover.
+			if timeouts == 0 {
 				probe.Reset(max(0, probePause-time.Since(probed)))
 			}
-		case <-h.missing:
+		case <-h.imageMissing:
 			list.Reset(max(0, imagesPause-time.Since(looked)))
 		case <-list.C:
 			h.listImages(ctx)
@@ -114,27 +115,27 @@ func (h *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// probe checks once whether the container engine works. slow is the number of consecutive probes that have timed out so
-// far. probe returns the updated number.
-func (h *Monitor) probe(ctx context.Context, slow int) int {
+// probe checks once whether the container engine works. timeouts is the number of probes that have timed out since the
+// last successful one. probe returns the updated number.
+func (h *Monitor) probe(ctx context.Context, timeouts int) int {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	engine, err := h.cfg.Runtime.Probe(limited)
 	switch {
 	case ctx.Err() != nil:
-		return slow
+		return timeouts
 	case err == nil:
 		h.SetEngine(engine)
 		return 0
 	case limited.Err() != nil:
-		slow++
-		if slow >= slowProbes {
-			h.setUnfit(fmt.Sprintf("the container engine does not respond within %s", probeTimeout))
+		timeouts++
+		if timeouts >= slowProbes {
+			h.setEngineProblem(fmt.Sprintf("the container engine does not respond within %s", probeTimeout))
 		}
-		return slow
+		return timeouts
 	default:
-		h.setUnfit("the container engine does not work: " + err.Error())
-		return slow
+		h.setEngineProblem("the container engine does not work: " + err.Error())
+		return timeouts
 	}
 }
 
@@ -148,60 +149,60 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 		(before.GVisorWhy == "") != (engine.GVisorWhy == "") || before.Setuid != engine.Setuid ||
 		before.GVisorSetuid != engine.GVisorSetuid || before.PullsImages != engine.PullsImages ||
 		before.KeepsHoles != engine.KeepsHoles) {
-		wait.Notify(h.features)
+		wait.Notify(h.featuresChanged)
 	}
 	h.mu.Unlock()
 	if before.Unfit != engine.Unfit {
 		h.cfg.Log.Warn("the container runtime limits this node", "unfit", cmp.Or(engine.Unfit, "no longer"))
-		wait.Notify(h.changed)
+		wait.Notify(h.stateChanged)
 	}
-	h.setUnfit("")
+	h.setEngineProblem("")
 }
 
-func (h *Monitor) setUnfit(why string) {
+func (h *Monitor) setEngineProblem(why string) {
 	h.mu.Lock()
-	before := h.mu.unfit
+	before := h.mu.engineProblem
 	// Keep the first reason until the engine works again. The engine's error text can differ from one probe to the
 	// next, and the leader would have to commit each new text to the Raft log.
 	if changed := (before == "") != (why == ""); !changed {
 		h.mu.Unlock()
 		return
 	}
-	h.mu.unfit = why
+	h.mu.engineProblem = why
 	h.mu.Unlock()
 	if why == "" {
 		h.cfg.Log.Info("the container engine works again")
 	} else {
 		h.cfg.Log.Warn("the container engine does not work", "why", why)
 	}
-	wait.Notify(h.changed)
+	wait.Notify(h.stateChanged)
 }
 
-// checkJournal records whether the agent can write its journal, the on-disk record of its attempts. No attempt can
-// start without the journal.
+// checkJournal updates journalProblem. The journal is the agent's on-disk record of its attempts, and no attempt can
+// start unless the journal can be written.
 func (h *Monitor) checkJournal() {
 	why := ""
 	if err := h.cfg.Journal.Check(); err != nil {
 		why = "the agent's journal does not work: " + err.Error()
 	}
 	h.mu.Lock()
-	changed := (h.mu.journal == "") != (why == "")
+	changed := (h.mu.journalProblem == "") != (why == "")
 	if changed {
-		h.mu.journal = why
+		h.mu.journalProblem = why
 	}
 	h.mu.Unlock()
 	if changed {
 		h.cfg.Log.Warn("the agent's journal", "unfit", why)
-		wait.Notify(h.changed)
+		wait.Notify(h.stateChanged)
 	}
 }
 
 // SetDiskProblem records why the node's disks allow no new tasks. An empty reason means that the problem is over.
 func (h *Monitor) SetDiskProblem(why string) {
 	h.mu.Lock()
-	h.mu.disk = why
+	h.mu.diskProblem = why
 	h.mu.Unlock()
-	wait.Notify(h.changed)
+	wait.Notify(h.stateChanged)
 }
 
 // TouchDisk makes a tiny write to the disk that holds the images and containers. It blocks while that disk hangs.
@@ -217,7 +218,7 @@ func (h *Monitor) Leave(why string) {
 	h.mu.Lock()
 	h.mu.leaving = why
 	h.mu.Unlock()
-	wait.Notify(h.changed)
+	wait.Notify(h.stateChanged)
 }
 
 // listImages refreshes the list of the node's images, and passes the images that have disappeared to Config.Removed.
@@ -233,7 +234,7 @@ func (h *Monitor) listImages(ctx context.Context) {
 	list = slices.Compact(list)
 	list = list[:min(len(list), task.MaxHoldings)]
 	h.mu.Lock()
-	same := h.mu.version > 0 && slices.Equal(list, h.mu.images)
+	same := h.mu.imagesVersion > 0 && slices.Equal(list, h.mu.images)
 	var gone []string
 	if !same {
 		for _, ref := range h.mu.images {
@@ -243,33 +244,33 @@ func (h *Monitor) listImages(ctx context.Context) {
 				gone = append(gone, ref)
 			}
 		}
-		h.mu.images, h.mu.version = list, h.mu.version+1
+		h.mu.images, h.mu.imagesVersion = list, h.mu.imagesVersion+1
 	}
 	h.mu.Unlock()
 	if !same {
-		wait.Notify(h.changed)
+		wait.Notify(h.stateChanged)
 	}
 	if len(gone) > 0 {
 		h.cfg.Removed(gone)
 	}
 }
 
-// ImageUsed is called with the image of an attempt. If the list of images lacks that image, ImageUsed triggers an
-// update of the list.
+// ImageUsed tells the Monitor that an attempt uses the image ref. If the list of the node's images lacks that image,
+// the list is updated early.
 func (h *Monitor) ImageUsed(ref string) {
 	h.mu.Lock()
 	_, known := slices.BinarySearch(h.mu.images, ref)
 	full := len(h.mu.images) == task.MaxHoldings
 	h.mu.Unlock()
 	if !known && !full {
-		wait.Notify(h.missing)
+		wait.Notify(h.imageMissing)
 	}
 }
 
-// AttemptInterrupted is called after an attempt was interrupted, and triggers an early probe of the container engine.
-// If the engine is down, the node would otherwise keep failing tasks until the next regular probe, and use up their
-// retries.
-func (h *Monitor) AttemptInterrupted() { wait.Notify(h.failed) }
+// AttemptInterrupted triggers an early probe of the container engine, because an interrupted attempt may mean that the
+// engine is down. Without the early probe, the node would keep failing tasks until the next regular one, and use up
+// their retries.
+func (h *Monitor) AttemptInterrupted() { wait.Notify(h.interrupted) }
 
 // State is the part of a heartbeat that describes the node.
 type State struct {
@@ -287,18 +288,19 @@ func (s State) ImageNames() []string {
 
 // State returns the current state. It does not block.
 func (h *Monitor) State() State {
-	outer := ""
+	externalProblem := ""
 	if h.cfg.Unfit != nil {
-		outer = h.cfg.Unfit()
+		externalProblem = h.cfg.Unfit()
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if outer == "" || h.mu.outer == "" {
+	if externalProblem == "" || h.mu.externalProblem == "" {
 		// Config.Unfit may describe the same problem with changing texts. Keep the first text until the problem is
 		// over, because the leader would have to commit each new text to the Raft log.
-		h.mu.outer = outer
+		h.mu.externalProblem = externalProblem
 	}
-	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
+	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.engineProblem, h.mu.engine.Unfit, h.mu.externalProblem,
+		h.mu.journalProblem, h.mu.diskProblem), Images: h.mu.images, Version: h.mu.imagesVersion}
 }
 
 // Engine returns the description of the container engine from the last successful probe.
