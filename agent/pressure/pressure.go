@@ -3,8 +3,9 @@
 //
 // A task's reservation is the amount of a resource that the node sets aside for it. A task is overcommitted if its
 // limit is higher than its reservation. The limits of a node's tasks can then add up to more than the node has. While a
-// node runs such tasks, a Guard watches the total use of a few resources. When a resource is about to run out, the
-// Guard kills processes of the tasks that are furthest above their reservations.
+// node runs overcommitted tasks, a Guard watches the total use of memory and process ids. When one of them is about to
+// run out, the Guard kills processes of the tasks that are furthest above their reservations. Terminals have no
+// reservations, so the Guard takes them back from the owner who has the most.
 //
 // If memory runs out before the Guard acts, the kernel kills processes. It chooses them by the out-of-memory scores
 // that package container has set.
@@ -87,9 +88,9 @@ type Task struct {
 // them would end the whole task.
 func (t *Task) inGVisor() bool { return t.spec.Isolation == task.IsolationGVisor }
 
-// announce reports that processes of the task are about to be killed because the node is short of the named resource.
-// why is the explanation that the task's owner gets to see. announce also writes a log entry and a metric for the
-// operator.
+// announce is called before processes of the task are killed because the node is short of the named resource. The
+// argument why is the explanation that the task's owner gets to see. For the operator, announce writes a log entry and
+// increments a metric.
 func (t *Task) announce(resource, why string) {
 	if err := t.container.Tell(why); err != nil {
 		t.log.Warn("could not tell a task why it loses processes", "err", err)

@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	// KillWriters kills a process if it has written at least leastWritten bytes, and also at least 1/writerPart of the
-	// bytes of the task's heaviest writer.
-	leastWritten, writerPart = 1 << 20, 4
-	// blockedSize is the size in bytes beyond which files cannot grow while a task's writes are blocked. It is not 0,
-	// because shells need small temporary files for here-documents. The value is unusual so that the agent can tell its
-	// own limit from a limit that a program has set.
-	blockedSize = 4095
+	// KillWriters kills a process that has written at least this many bytes:
+	//
+	//	max(minWritten, bytes written by the task's heaviest writer / writerDivisor)
+	minWritten, writerDivisor = 1 << 20, 4
+	// blockedFileSize is the limit on file size, in bytes, while a task's writes are blocked. It is not 0, because
+	// shells need small temporary files for here-documents. The value is unusual so that the agent can tell its own
+	// limit from a limit that a program has set.
+	blockedFileSize = 4095
 	// signalTimeout is how long the agent waits for PID 1 of a gVisor container to kill the container's other
 	// processes.
 	signalTimeout = 5 * time.Second
 )
 
-// KillWriters implements disk.Sandbox. It kills those of the task's processes that have written the most to the disk.
-// It kills every process except PID 1 if all is set, or if the task runs in gVisor, which hides the individual
-// processes from the host.
+// KillWriters implements disk.Sandbox. It kills the task's processes that have written the most to the disk. If all is
+// set, it kills every process except PID 1. It also does so in gVisor, which hides the individual processes from the
+// host.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {
@@ -43,20 +44,20 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	if !all {
 		// Kill only the heavy writers. The kernel adds an exited child's write_bytes to those of its parent. So a shell
 		// that writes through many short commands counts as a heavy writer too.
-		written, least := map[int]int64{}, int64(leastWritten)
+		written, threshold := map[int]int64{}, int64(minWritten)
 		for _, p := range victims {
 			// The read fails if the process has ended. Such a process counts as having written nothing.
 			text, _ := os.ReadFile(p.path("io"))
 			written[p.pid] = numbers(string(text))["write_bytes"]
-			least = max(least, written[p.pid]/writerPart)
+			threshold = max(threshold, written[p.pid]/writerDivisor)
 		}
-		victims = slices.DeleteFunc(victims, func(p process) bool { return written[p.pid] < least })
+		victims = slices.DeleteFunc(victims, func(p process) bool { return written[p.pid] < threshold })
 	}
 	t.kill(victims)
 }
 
-// WasTold implements disk.Sandbox. It reports whether the agent has ever notified the task's owner that a shortage,
-// such as of disk space or memory, affects this task.
+// WasTold implements disk.Sandbox. It reports whether the task's owner has ever been warned that this task is affected
+// by a shortage, such as of disk space or memory.
 func (t *Task) WasTold() bool { return t.container.WasTold() }
 
 // BlockWrites implements disk.Sandbox. It keeps the task's files from growing, or lets them grow again. To do so, it
@@ -86,9 +87,9 @@ func limitFiles(p process, block bool) error {
 	switch err := unix.Prlimit(p.pid, unix.RLIMIT_FSIZE, nil, &limit); {
 	case err != nil:
 		return err
-	case block && limit.Cur > blockedSize:
-		limit.Cur = blockedSize
-	case !block && limit.Cur == blockedSize:
+	case block && limit.Cur > blockedFileSize:
+		limit.Cur = blockedFileSize
+	case !block && limit.Cur == blockedFileSize:
 		limit.Cur = limit.Max
 	default:
 		return nil
@@ -100,19 +101,19 @@ func limitFiles(p process, block bool) error {
 // SYS_RESOURCE needs these IDs to change the limits of p.
 func asOwnerOf(p process, f func() error) error {
 	const unchanged = ^uintptr(0)
-	// become uses raw system calls, because the functions of package unix would change the IDs of all threads.
-	become := func(uid, gid int64) bool {
+	// setIDs uses raw system calls, because the functions of package unix would change the IDs of all threads.
+	setIDs := func(uid, gid int64) bool {
 		_, _, group := unix.RawSyscall(unix.SYS_SETRESGID, uintptr(gid), unchanged, unchanged)
 		_, _, user := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(uid), unchanged, unchanged)
 		return group == 0 && user == 0
 	}
 	runtime.LockOSThread()
 	uid, gid := os.Getuid(), os.Getgid()
-	become(p.uid, p.gid) // The result is ignored. If the IDs stay unchanged, f returns a permission error.
+	setIDs(p.uid, p.gid) // The result is ignored. If the IDs stay unchanged, f returns a permission error.
 	err := f()
 	// If the IDs cannot be restored, the thread stays locked. Go then never runs other goroutines on the thread, and
 	// ends it together with this goroutine.
-	if become(int64(uid), int64(gid)) {
+	if setIDs(int64(uid), int64(gid)) {
 		runtime.UnlockOSThread()
 	}
 	return err

@@ -15,9 +15,9 @@ import (
 	"ecs/internal/pki"
 )
 
-// shown issues a certificate from ca. It returns a client configuration that presents the certificate, and the
-// certificate itself.
-func shown(t *testing.T, ca *pki.CA, role pki.Role, from time.Time) (*tls.Config, *tls.Certificate) {
+// issueClientCert issues a certificate from ca. It returns a client configuration that presents the certificate, and
+// the certificate itself.
+func issueClientCert(t *testing.T, ca *pki.CA, role pki.Role, from time.Time) (*tls.Config, *tls.Certificate) {
 	t.Helper()
 	cert, key, err := ca.Issue(pki.Identity{Cluster: ca.Cluster(), Role: role, ID: "x"}, nil, from, time.Hour)
 	if err != nil {
@@ -68,12 +68,12 @@ func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 		}
 	}()
 
-	control, _ := shown(t, ca, pki.RoleControl, now)
-	gone, revoked := shown(t, ca, pki.RoleControl, now)
+	control, _ := issueClientCert(t, ca, pki.RoleControl, now)
+	gone, revoked := issueClientCert(t, ca, pki.RoleControl, now)
 	o.node.Revoked(func(c *x509.Certificate) bool { return pki.SerialOf(c) == pki.SerialOf(revoked.Leaf) })
-	agent, _ := shown(t, ca, pki.RoleAgent, now)
-	expired, _ := shown(t, ca, pki.RoleControl, now.Add(-2*time.Hour))
-	stranger, _ := shown(t, foreign, pki.RoleControl, now)
+	agent, _ := issueClientCert(t, ca, pki.RoleAgent, now)
+	expired, _ := issueClientCert(t, ca, pki.RoleControl, now.Add(-2*time.Hour))
+	stranger, _ := issueClientCert(t, foreign, pki.RoleControl, now)
 	for _, c := range []struct {
 		name   string
 		config *tls.Config
@@ -86,15 +86,15 @@ func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 		{"another authority's", stranger, false},
 		{"none", &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}, false},
 	} {
-		if got := letIn(t, listener.Addr().String(), c.config); got != c.want {
+		if got := acceptsConnection(t, listener.Addr().String(), c.config); got != c.want {
 			t.Errorf("%s: let in %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
-// letIn reports whether the server at addr accepts a TLS connection. It also reads from the connection, because under
-// TLS 1.3 a client learns only at its first read that its certificate was refused.
-func letIn(t *testing.T, addr string, c *tls.Config) bool {
+// acceptsConnection reports whether the server at addr accepts a TLS connection. It also reads from the connection,
+// because under TLS 1.3 a client learns only at its first read that its certificate was refused.
+func acceptsConnection(t *testing.T, addr string, c *tls.Config) bool {
 	t.Helper()
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: 5 * time.Second}, Config: c}
 	conn, err := d.DialContext(t.Context(), "tcp", addr)

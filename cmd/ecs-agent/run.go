@@ -70,11 +70,12 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if err != nil {
 		return err
 	}
-	exported := o.exported()
+	exported := o.newMetrics()
 	measured, scrape := exported.Sink, exported.Handler()
-	outer := o.outerFence(log)
+	fenceClient := o.newFenceClient(log)
 	engine := direct.New(direct.Config{Host: o.dockerHost, Cluster: id.Cluster, Node: id.ID, Egress: o.egress, Reach: o.reach, HostsDNS: o.nameServers, HostsCA: o.hostsCA,
-		Mode: direct.Mode(o.runtime.Value), InitBinary: o.init, StateDir: data.Path("containers"), Starts: o.starts, Fence: outer, Log: log, Metrics: measured})
+		Mode: direct.Mode(o.runtime.Value), InitBinary: o.init, StateDir: data.Path("containers"),
+		Starts: o.starts, Fence: fenceClient, Log: log, Metrics: measured})
 	peers, lookup := data.Peers(log), o.Lookup(id.ID, log)
 	gossiping, err := o.gossip(ctx, log, measured, func(ctx context.Context, members []gossip.Member) []string {
 		return slices.Concat(peers, lookup.Rejoin(ctx, members))
@@ -109,10 +110,11 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Images: artifactregistry.Wrap(pulled, o.repositories), ImageCache: pulled, Disk: disks,
 		Controls:  func() ([]string, <-chan struct{}) { return controls(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
-		DialAgent: node.Dialer(o.node, pki.RoleAgent), HandOver: grace(o.handOver),
-		Now: daemon.Boottime, JournalDir: data.Path("journal"), FilesDir: files, Grace: grace(o.grace), Removals: o.starts, Log: log, Metrics: measured,
+		DialAgent: node.Dialer(o.node, pki.RoleAgent), HandOver: negativeIfZero(o.handOver),
+		Now: daemon.Boottime, JournalDir: data.Path("journal"), FilesDir: files, Grace: negativeIfZero(o.grace),
+		Removals: o.starts, Log: log, Metrics: measured,
 		WarmCount: o.warmCount, WarmMemory: int64(o.warmMemory), OpenStore: o.openStore,
-		Unfit: func() string { return errorText(outer.Healthy()) },
+		Unfit: func() string { return errorText(fenceClient.Healthy()) },
 		Leave: func() { leaving.begin(agent.ErrForGood) }, Preempted: leaving.notice, GossipAddr: members.Addr,
 	})
 	exported.Observe(measure.Node(version.String(), func() []string { return append([]string{o.DataDir}, a.EngineDirs()...) }))
@@ -120,7 +122,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	log.Info("serving", "node", id.ID, "name", o.Name, "cluster", id.Cluster, "zone", o.Zone, "output", outputAddr,
 		"milli_cpu", o.capacity.MilliCPU, "memory", o.capacity.Memory)
 	saves := save.NewServer(a, data.Path("saves"), disks)
-	services := []service{members.Run, outer.Run, saves.Run,
+	services := []service{members.Run, fenceClient.Run, saves.Run,
 		func(ctx context.Context) error {
 			guard := &server.Guard{Peer: pki.FromContext, Grants: a}
 			return o.serveOutput(ctx, listener, guard, func(grpcServer grpc.ServiceRegistrar) {
@@ -196,8 +198,8 @@ func emptyDir(path string) (string, error) {
 	return path, errors.Join(os.RemoveAll(path), os.MkdirAll(path, 0o700))
 }
 
-// exported returns the metrics of this process.
-func (o *options) exported() *measure.Metrics {
+// newMetrics creates the metrics that this process exports.
+func (o *options) newMetrics() *measure.Metrics {
 	m := measure.NewMetrics(measure.Agent, o.metrics.Old)
 	m.Observe(func(set func(string, float64, ...string)) {
 		set("ecs_certificate_expiry_timestamp_seconds", float64(o.node.Expires().Unix()), "node")
@@ -205,9 +207,8 @@ func (o *options) exported() *measure.Metrics {
 	return m
 }
 
-// outerFence returns a client of ecs-fence, the separate process that kills containers whose lease has ended. It
-// returns nil if --fence-socket is empty.
-func (o *options) outerFence(log *slog.Logger) *fence.Client {
+// newFenceClient returns a client of ecs-fence, or nil if --fence-socket is empty.
+func (o *options) newFenceClient(log *slog.Logger) *fence.Client {
 	if o.fenceSocket == "" {
 		log.Warn("no fence is configured (--fence-socket is empty): a task that blocks the first process of its container " +
 			"may continue after its lease, at the same time as its next attempt")
@@ -229,7 +230,8 @@ type service func(context.Context) error
 
 // runUntilLeft runs the agent until it has left the cluster. The services keep running until the agent has stopped.
 func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error {
-	// If a service fails, the agent is told to shut down cleanly. The other services run until it has done so.
+	// If a service fails, it cancels ctx, which makes the agent leave cleanly. The other services run until it has
+	// left.
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -249,8 +251,8 @@ func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error
 	return errors.Join(g.Wait(), err)
 }
 
-// notReady returns a function that announces, through gossip, the reason why this node cannot register yet. The
-// announcement includes the node's name, because the control nodes would not otherwise know it before registration.
+// notReady returns a function that announces through gossip why this node cannot register yet. The announcement
+// includes the node's name, because the control nodes normally learn the name only when the node registers.
 func (o *options) notReady(members *gossip.Members) func(why string) {
 	return func(why string) {
 		members.Update(func(m *gossip.Member) {
@@ -283,9 +285,9 @@ func controls(members *gossip.Members) ([]string, <-chan struct{}) {
 	return addrs, changed
 }
 
-// grace converts a duration from a command-line flag to the form that agent.Config expects. In a flag, 0 means "do not
-// wait". In agent.Config, 0 selects the default, and a negative value means "do not wait".
-func grace(d time.Duration) time.Duration {
+// negativeIfZero converts a duration from a command-line flag to the form that agent.Config expects. In a flag, 0 means
+// "do not wait". In agent.Config, 0 selects the default, and a negative value means "do not wait".
+func negativeIfZero(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1
 	}
