@@ -14,7 +14,7 @@ const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
 // recover reads the journal of an earlier process, once.
 func (a *Agent) recover() error {
-	if a.recovered {
+	if a.journalLoaded {
 		return nil
 	}
 	boot := a.cfg.BootID
@@ -29,11 +29,11 @@ func (a *Agent) recover() error {
 	if err != nil {
 		return err
 	}
-	a.recovered = true
+	a.journalLoaded = true
 	a.lease.Resume(boot, left.Lease)
 	if !left.Lease.Of(boot) {
 		a.cfg.Log.Debug("attempts of an earlier boot are gone", "attempts", len(left.Records))
-		a.unwanted = left.Records
+		a.unadopted = left.Records
 		return nil
 	}
 	// A task with a short lease must not wait behind a thousand sandboxes.
@@ -44,11 +44,12 @@ func (a *Agent) recover() error {
 			return err
 		}
 		if !taken {
-			a.unwanted = append(a.unwanted, record)
+			a.unadopted = append(a.unadopted, record)
 		}
 	}
 	epoch, age := a.lease.State()
-	a.cfg.Log.Info("read the journal of an earlier run", "attempts", len(left.Records), "unwanted", len(a.unwanted), "epoch", epoch, "contact", age)
+	a.cfg.Log.Info("read the journal of an earlier run", "attempts", len(left.Records),
+		"unwanted", len(a.unadopted), "epoch", epoch, "contact", age)
 	return nil
 }
 
@@ -56,10 +57,10 @@ func (a *Agent) recover() error {
 // removed. There are no such attempts if the registration can be resumed.
 func (a *Agent) discard() error {
 	a.lease.Save()
-	for _, record := range a.unwanted {
+	for _, record := range a.unadopted {
 		a.journal.Remove(record.AttemptID)
 	}
-	a.unwanted = nil
+	a.unadopted = nil
 	if err := a.cfg.Spool.Sweep(); err != nil {
 		return fmt.Errorf("remove the output of an earlier run: %w", err)
 	}
@@ -92,10 +93,10 @@ func (s *supervisor) adopt(left journal.Record, outputAddr string) (taken bool, 
 // outputAddr.
 func (s *supervisor) restore(m *attempt, left journal.Record, outputAddr string) {
 	m.Abandon(nil) // its program has ended
-	m.ended, m.reported, m.done = true, true, true
+	m.ended, m.hasResult, m.done = true, true, true
 	result := *left.Result
 	if result.OutputAddr != "" {
-		result.OutputAddr, m.spooled = outputAddr, true
+		result.OutputAddr, m.keepOutput = outputAddr, true
 	}
 	s.attempts[m.id] = m
 	s.reporter.Finished(m.id, left.StartedAt, &result, left.Timings, left.EndedAt)

@@ -2,13 +2,14 @@
 // together, joins and leaves the cluster, and supervises the attempts.
 //
 // An Agent keeps a session with the cluster's leader (package session), runs each attempt that the leader assigns
-// (package runner), and reports the results. A lease is how long something may go on without contact with the leader
-// (package lease). The agent has one lease, and each attempt has its own. An attempt never outlives its own lease. That
-// lease can be longer than the agent's, so an attempt can survive the end of the agent's lease.
+// (package runner), and reports the results.
 //
-// Each attempt is recorded in a journal on disk before its program starts. If the agent is killed, the programs keep
-// running. Unless the machine has rebooted, the restarted agent takes over all attempts whose lease has not ended. It
-// removes the other containers, at one of two times:
+// The agent has a lease for its registration with the leader, and each attempt has a lease of its own (package lease).
+// An attempt never outlives its own lease. It can outlive the agent's lease, if its own is longer.
+//
+// Each attempt is written to a journal on disk before its program starts. If the agent is killed, the programs keep
+// running. Unless the machine has rebooted, the restarted agent adopts (takes over) every attempt whose lease has not
+// ended. It removes all other containers, at one of two times:
 //
 //   - If the agent's lease is still valid and the journal is intact, the agent knows every running program. It resumes
 //     its session at once, and removes the other containers in the background.
@@ -51,12 +52,12 @@ const (
 	DefaultGrace = 10 * time.Second
 	// DefaultRemovals is how many containers are removed at the same time by default.
 	DefaultRemovals = 4
-	// DefaultWarmMemory is the default memory budget for warm containers, which are started before a task needs them.
-	// MaxWarmCount is the maximum number of warm containers.
+	// DefaultWarmMemory is the default memory budget for warm containers, in bytes.
 	DefaultWarmMemory = 128 << 20
-	MaxWarmCount      = warm.MaxCount
-	// DefaultHandOver is the default time that other agents get to fetch a node's task output when that node leaves the
-	// cluster permanently.
+	// MaxWarmCount is the maximum number of warm containers.
+	MaxWarmCount = warm.MaxCount
+	// DefaultHandOver is the default of Config.HandOver: the time that other agents get to fetch the task output of a
+	// node that leaves permanently.
 	DefaultHandOver = 2 * time.Minute
 
 	// firstProbeTimeout limits the check of the container engine when the agent starts. The timeout is long, because
@@ -64,12 +65,11 @@ const (
 	firstProbeTimeout = 30 * time.Second
 )
 
-// ErrKilled simulates a killed process. If Run's context is cancelled with this cause, Run returns at once. It does not
-// end attempts, remove containers or report results.
+// ErrKilled simulates a killed process. If the context of Agent.Run is cancelled with this cause, the method returns at
+// once. It does not end attempts, remove containers or report results.
 var ErrKilled = errors.New("the agent was killed")
 
-// Config holds the settings of New. Fields without a default are required, unless they
-// are marked as optional.
+// Config holds the settings of New. Fields without a default are required, unless they are marked as optional.
 type Config struct {
 	ID                  task.NodeID
 	Name, Zone, Version string
@@ -87,8 +87,8 @@ type Config struct {
 	// OutputAge is the longest time that the output of a finished task is kept, even if the task asks for a longer
 	// retention. The default is task.MaxRunRetention.
 	OutputAge time.Duration
-	// OpenStore returns the object store for task results, at the URL that the leader has named. It must not wait for
-	// the network. If OpenStore is nil, this node keeps all results itself.
+	// OpenStore opens the object store for task results, at the URL that the leader has sent. It must not wait for the
+	// network. If OpenStore is nil, this node keeps all results on its own disk.
 	OpenStore func(url string) (objectstore.Store, error)
 	// Controls returns the known gRPC addresses of control nodes, and a channel that is closed when the addresses may
 	// have changed.
@@ -96,8 +96,9 @@ type Config struct {
 	// Dial creates a connection to a control node, with TLS and keepalive. It may return before the connection is
 	// established.
 	Dial func(ctx context.Context, addr string) (*grpc.ClientConn, error)
-	// DialAgent creates a TLS connection to the port on which another agent serves the output of its tasks. This node
-	// uses it to fetch that output when the other agent leaves the cluster. If DialAgent is nil, it fetches none.
+	// DialAgent creates a TLS connection to the port on which another agent serves the output of its tasks. When that
+	// agent leaves the cluster, this node uses the connection to fetch the output. If DialAgent is nil, this node
+	// fetches no output.
 	DialAgent func(addr string) (*grpc.ClientConn, error)
 	// HandOver is how long other agents may take to fetch the output of this node's tasks when the node leaves
 	// permanently (see ErrForGood). The default is DefaultHandOver. A negative value disables the handover.
@@ -120,9 +121,9 @@ type Config struct {
 	// Unfit is optional. It returns why the node cannot take tasks now, or "" if it can. It is called for every
 	// heartbeat and must not block.
 	Unfit func() string
-	// Preempted is optional. It returns a notice if the machine is about to be switched off, and otherwise nil. On such
-	// a notice, the agent moves its sandboxes and its tasks' output to other nodes. The notice can arrive after the
-	// signal that stops the agent, so the agent keeps calling Preempted while it leaves the cluster.
+	// Preempted is optional. It returns a preemption notice if the machine is about to be switched off, and otherwise
+	// nil. The notice makes the agent move its sandboxes and its tasks' output to other nodes. The agent keeps calling
+	// Preempted while it leaves the cluster, because the notice can arrive after the signal that stops the agent.
 	Preempted func() *Preempt
 	// NotReady is optional. It is called with the reason why the node cannot register yet, and with "" once the node
 	// can register. It must not block.
@@ -132,8 +133,8 @@ type Config struct {
 	Leave func()
 	// GossipAddr is optional. It returns this node's gossip address, which other nodes use to find this node again.
 	GossipAddr func() string
-	// WarmCount and WarmMemory limit the number and the memory of warm containers, which are started before a task
-	// needs them. By default there are no warm containers.
+	// WarmCount and WarmMemory limit the number of warm containers and their memory in bytes. By default there are no
+	// warm containers.
 	WarmCount  int
 	WarmMemory int64
 	// Grace is how long running attempts may continue after Run's context has ended. The default is DefaultGrace. A
@@ -161,10 +162,10 @@ type Agent struct {
 	mover      *move.Mover
 	session    *session.Session
 
-	// recovered is set once the journal has been read, so that prepare does not read it again when it retries.
-	recovered bool
-	// unwanted holds the journal records of the previous process's attempts that this process has not taken over.
-	unwanted []journal.Record
+	// journalLoaded keeps prepare from reading the journal again when it retries.
+	journalLoaded bool
+	// unadopted holds the journal records of the attempts that this process did not take over after a restart.
+	unadopted []journal.Record
 }
 
 // New makes an Agent. Run starts it.
@@ -210,10 +211,14 @@ func New(cfg Config) *Agent {
 
 // Run takes part in the cluster until ctx ends, and then leaves cleanly.
 //
-// To leave, the agent stops accepting attempts, lets the running attempts continue for Config.Grace, and has its
-// sandboxes moved to other nodes. It ends the remaining attempts without reporting a result, so that the leader runs
-// them again elsewhere. If a program has already ended but its files have not been collected, the agent reports the
-// result without the files. Finally the agent sends its results, gives up its lease and removes its containers.
+// To leave, the agent takes these steps:
+//
+//  1. It stops accepting attempts, and lets the running attempts continue for Config.Grace.
+//  2. It has its sandboxes moved to other nodes. This runs in parallel with steps 3 and 4.
+//  3. It ends the remaining attempts without reporting a result, so that the leader runs them again elsewhere. If a
+//     program has already ended but its files have not been collected, the agent reports the result without the files.
+//  4. It sends its results to the leader.
+//  5. It gives up its lease and removes its containers.
 //
 // If ctx was cancelled with the cause ErrForGood or a *Preempt, the node is not expected to come back. Other agents
 // then fetch its tasks' output before it gives up its lease. Each step of leaving has a time limit.
@@ -225,7 +230,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 			err = errors.Join(err, fmt.Errorf("close the journal: %w", failed))
 		}
 	}()
-	// The goroutines outlive ctx, because the agent still needs them while it leaves the cluster after ctx has ended.
+	// The goroutines outlive ctx, because the agent still needs them while it leaves the cluster.
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -238,7 +243,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	loops.Go(func() { a.pressure.Run(life) })
 	loops.Go(func() { a.cfg.Disk.Run(life, a.diskNode()) })
 	if !a.prepare(ctx) {
-		return a.died(ctx)
+		return a.crashIfKilled(ctx)
 	}
 	loops.Go(func() { a.health.Run(life) })
 	loops.Go(func() { a.warm.Run(life) })
@@ -255,7 +260,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		a.session.Run(online)
 	})
 	<-ctx.Done()
-	if err := a.died(ctx); err != nil {
+	if err := a.crashIfKilled(ctx); err != nil {
 		return err
 	}
 	if err := a.leave(life, departure{cfg: &a.cfg, cause: context.Cause(ctx), began: time.Now()}, hangUp, offline); err != nil {
@@ -271,9 +276,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 // or when ctx ends. Until the process exits, the agent keeps its lease and continues all its other work.
 func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
-// died checks whether ctx was cancelled with ErrKilled. If so, died stops all writes to the journal and to the stored
-// output, as the death of the process would, and returns ErrKilled.
-func (a *Agent) died(ctx context.Context) error {
+// crashIfKilled simulates the death of the process if ctx was cancelled with ErrKilled. It then stops all writes to the
+// journal and to the task output on disk, and returns ErrKilled. In any other case it returns nil.
+func (a *Agent) crashIfKilled(ctx context.Context) error {
 	if !errors.Is(context.Cause(ctx), ErrKilled) {
 		return nil
 	}
@@ -285,12 +290,12 @@ func (a *Agent) died(ctx context.Context) error {
 // prepare waits until the container engine works, and takes over the attempts of the agent's previous process. It
 // returns false if ctx ends first.
 //
-// When the agent connects to the leader, it must list all running attempts. It can list only those that it has taken
-// over, so prepare ends the others.
+// prepare ends the attempts that it does not take over. The agent must list every running attempt when it connects to
+// the leader, and it can list only those that it has taken over.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for {
-		err := a.inspect(ctx)
+		err := a.prepareOnce(ctx)
 		if ctx.Err() != nil && err != nil {
 			return false
 		}
@@ -312,7 +317,7 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-func (a *Agent) inspect(ctx context.Context) error {
+func (a *Agent) prepareOnce(ctx context.Context) error {
 	if err := a.recover(); err != nil {
 		return err
 	}
@@ -324,9 +329,9 @@ func (a *Agent) inspect(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// The agent can resume its registration with the leader, so its journal is intact and lists every running
-		// attempt. Any other container from the agent's previous process runs no attempt, and can be removed in the
-		// background. On a busy machine, removing them here could take so long that the node's lease would expire.
+		// Remove the previous process's leftover containers in the background. On a busy machine, removing them here
+		// could take so long that the node's lease would expire. No leftover runs an attempt, because the agent can
+		// resume its registration only if its journal is intact and lists every running attempt.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

@@ -310,7 +310,7 @@ func TestContainerThatCanNotBeRemovedIsLeftToTheSweeper(t *testing.T) {
 		c.engine.fail("remove", errors.New("device or resource busy"))
 		tok := c.assign("t1", command("exit 0"))
 		c.result(tok, time.Second)
-		c.until("the sweep", removeFor+5*time.Second, func() bool { return c.engine.left() == 0 })
+		c.until("the sweep", removeRetryLimit+5*time.Second, func() bool { return c.engine.left() == 0 })
 		if s := c.agent.Status(); s.Removing != 0 {
 			t.Errorf("got %d removals pending, want none", s.Removing)
 		}

@@ -45,7 +45,7 @@ func (a *Agent) Signal(ctx context.Context, id task.AttemptID, signal syscall.Si
 	return c.Signal(ctx, signal)
 }
 
-// SendFiles stores the tar archive of input files that an attempt waits for. It implements server.Attempts.
+// SendFiles receives the tar of input files for an attempt that is waiting for them. It implements server.Attempts.
 func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
 	r := a.supervisor.unended(id)
 	switch {
@@ -106,8 +106,8 @@ func (a *Agent) EndSaved(id task.AttemptID) {
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace)
 }
 
-// AwaitHosts waits until the given version of an attempt's network allowlist, or a later one, is in effect. It returns
-// the hosts that the attempt tried to reach but was not allowed to. It implements server.HostLists.
+// AwaitHosts waits until an attempt's network allowlist is in effect in the given version or a later one. It returns
+// the hosts that the allowlist has kept the attempt from reaching. It implements server.HostLists.
 func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
 	r := a.supervisor.awaitUnended(ctx, id)
 	if r == nil {
@@ -119,8 +119,8 @@ func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint6
 	return r.Hosts().Refused(), nil
 }
 
-// awaitProgram waits until an attempt's program is running, and returns the runner.Runner that manages the attempt. It
-// returns server.ErrNoAttempt if the program is not running within the time startWait.
+// awaitProgram waits until an attempt's program is running, and returns the attempt's runner. It returns
+// server.ErrNoAttempt if the program is not running within startWait.
 func (a *Agent) awaitProgram(ctx context.Context, id task.AttemptID) (*runner.Runner, error) {
 	soon, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()

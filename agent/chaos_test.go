@@ -39,9 +39,9 @@ func chaos(t *testing.T, seed uint64, kills bool) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		engine.Slow(10*time.Millisecond, 100*time.Millisecond)
 		engine.SlowKill(1500*time.Millisecond, seed)
-		c.settings(func() { c.strict = true; c.onHello = func(h hello) { checkHello(t, engine, h) } })
+		c.settings(func() { c.enforceLease = true; c.onHello = func(h hello) { checkHello(t, engine, h) } })
 		for step := range 120 {
-			shake(c, random, step)
+			applyRandomEvent(c, random, step)
 			if kills && random.IntN(10) == 0 {
 				c.killAgent(engine)
 				time.Sleep(time.Duration(random.Int64N(int64(12 * time.Second))))
@@ -57,8 +57,8 @@ func chaos(t *testing.T, seed uint64, kills bool) {
 	}, warmed)
 }
 
-// shake applies one random event to the cluster.
-func shake(c *cluster, random *rand.Rand, step int) {
+// applyRandomEvent injects or heals a fault, or assigns a task to the agent.
+func applyRandomEvent(c *cluster, random *rand.Rand, step int) {
 	switch random.IntN(10) {
 	case 0:
 		c.cutOff()
@@ -72,7 +72,7 @@ func shake(c *cluster, random *rand.Rand, step int) {
 		c.settings(func() { c.mute = !c.mute })
 	default:
 		c.mu.Lock()
-		connected := c.line != nil
+		connected := c.stream != nil
 		tok := task.AttemptID{Task: task.ID(fmt.Sprint("t", step)), Attempt: 1, Epoch: c.epoch}
 		c.mu.Unlock()
 		if connected {
@@ -81,9 +81,8 @@ func shake(c *cluster, random *rand.Rand, step int) {
 	}
 }
 
-// checkHello checks the first message that an agent sends on a connection to the leader. If the agent registers anew
-// (epoch 0), the message must list all running attempts. checkHello is called at the moment when the leader receives
-// the message.
+// checkHello checks that an agent that registers anew (epoch 0) lists all its running attempts in h. The Hello is the
+// agent's first message on a connection. checkHello is called at the moment when the leader receives it.
 func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 	if h.epoch != 0 {
 		return
@@ -109,8 +108,9 @@ func checkRuns(t *testing.T, c *cluster, runs []fake.Run) {
 		if ended.IsZero() {
 			ended = time.Now()
 		}
-		if limit := c.answered[r.AttemptID.Epoch].Add(task.DefaultLease); ended.After(limit) {
-			t.Errorf("got %v alive until %v, want its end by %v: its leader last answered %v", r.AttemptID, ended, limit, c.answered[r.AttemptID.Epoch])
+		if limit := c.lastResponse[r.AttemptID.Epoch].Add(task.DefaultLease); ended.After(limit) {
+			t.Errorf("got %v alive until %v, want its end by %v: its leader last answered %v",
+				r.AttemptID, ended, limit, c.lastResponse[r.AttemptID.Epoch])
 		}
 	}
 	if len(runs) < 5 {

@@ -20,11 +20,11 @@ func TestResultIsWrittenDownInTime(t *testing.T) {
 		after  time.Duration
 		want   bool
 	}{
-		"short, at once": {"echo x;exit 3", quickAnswer / 2, false},
-		"short, later":   {"echo x;exit 3", 2 * quickAnswer, true},
-		"long, at once":  {"spew 20000;exit 3", quickAnswer / 2, true},
-		"not repeatable": {"initgone", quickAnswer / 2, true},
-		"never started":  {"nosuch", quickAnswer / 2, true},
+		"short, at once": {"echo x;exit 3", resultWriteDelay / 2, false},
+		"short, later":   {"echo x;exit 3", 2 * resultWriteDelay, true},
+		"long, at once":  {"spew 20000;exit 3", resultWriteDelay / 2, true},
+		"not repeatable": {"initgone", resultWriteDelay / 2, true},
+		"never started":  {"nosuch", resultWriteDelay / 2, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {

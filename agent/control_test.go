@@ -35,8 +35,8 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	c.visits = append(c.visits, n.name)
 	if c.leader != n.name {
 		addr := ""
-		if c.believed != "" {
-			addr = c.believed + ":7448"
+		if c.redirectTo != "" {
+			addr = c.redirectTo + ":7448"
 		}
 		c.mu.Unlock()
 		return stream.Send(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Redirect{Redirect: &ecsv1.Redirect{RpcAddr: addr}}})
@@ -63,10 +63,10 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	case h.GetEpoch() == 0:
 		c.epoch += 10
 		c.expired = false
-		c.answered[c.epoch] = time.Now()
+		c.lastResponse[c.epoch] = time.Now()
 	}
 	answer.Term, answer.Epoch = c.term, c.epoch
-	if c.lateTerms {
+	if c.oldTerm {
 		answer.Term--
 	}
 	welcomed := answer.GetWelcome() != nil
@@ -75,7 +75,7 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	_ = wait.Sleep(stream.Context(), slow)
 	c.mu.Lock()
 	if welcomed && stream.Context().Err() == nil {
-		c.line = stream
+		c.stream = stream
 	}
 	c.mu.Unlock()
 	c.send(stream, answer)
@@ -85,8 +85,8 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.line == stream {
-			c.line = nil
+		if c.stream == stream {
+			c.stream = nil
 		}
 	}()
 	for {
@@ -117,7 +117,7 @@ func (c *cluster) hear(stream rpc.Sessions_SessionServer, m *ecsv1.AgentMessage)
 		if c.judgeLease(); c.expired {
 			answer.Kind = &ecsv1.ControlMessage_Refused{Refused: &ecsv1.Refused{Expired: true}}
 		} else if !c.mute {
-			c.answered[c.epoch] = time.Now()
+			c.lastResponse[c.epoch] = time.Now()
 			answer.Kind = &ecsv1.ControlMessage_Heartbeat{Heartbeat: &ecsv1.HeartbeatAnswer{Number: m.GetHeartbeat().GetNumber(), Drain: c.drain, Wishes: c.prewarms}}
 		}
 	case m.GetStatus() != nil:
@@ -148,9 +148,9 @@ func (c *cluster) cutOff() { c.net.Isolate("a1") }
 func (c *cluster) elect(name string, dead bool) {
 	c.mu.Lock()
 	old := c.leader
-	c.leader, c.believed = name, name
+	c.leader, c.redirectTo = name, name
 	c.term++
-	c.line = nil
+	c.stream = nil
 	c.mu.Unlock()
 	if dead {
 		c.net.Host(old).Crash(true)
@@ -177,7 +177,7 @@ func has(attemptIDs []task.AttemptID, tok task.AttemptID) bool {
 
 // judgeLease ends the epoch like a leader.
 func (c *cluster) judgeLease() {
-	if c.strict && time.Since(c.answered[c.epoch]) >= task.DefaultLease+task.LeaseMargin {
+	if c.enforceLease && time.Since(c.lastResponse[c.epoch]) >= task.DefaultLease+task.LeaseMargin {
 		c.expired = true
 	}
 }

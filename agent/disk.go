@@ -64,8 +64,8 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 	return described
 }
 
-// stopForDisk ends an attempt because its files or its image take too much disk space. If the attempt's program has not
-// started, the attempt counts as interrupted, so that the task may run on another node.
+// stopForDisk ends an attempt because its files or its image take too much disk space. If the program has not started
+// yet, the outcome is task.Interrupted, so that the task may run on another node.
 func stopForDisk(r *runner.Runner, reason string) {
 	if r.Container() == nil {
 		r.Stop(&runner.Stopped{Outcome: task.Interrupted, Reason: reason}, 0)

@@ -60,8 +60,8 @@ func TestAProgramIsEndedAtItsDiskLimit(t *testing.T) {
 	})
 }
 
-// The disk's free space stays constant here, as if other programs deleted as much as this program writes. The program
-// must still be killed when it exceeds its disk limit.
+// A program that exceeds its disk limit must be killed even if the disk's free space does not drop. The test keeps the
+// free space constant, as if other programs deleted as much as this one writes.
 func TestTheDiskLimitHoldsWhileOthersFreeSpace(t *testing.T) {
 	onDisk(t, 50*gib, func(c *cluster) {
 		c.setFreeSpace(func() int64 { return 50 * gib })

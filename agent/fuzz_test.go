@@ -68,7 +68,7 @@ func FuzzControlStream(f *testing.F) {
 			c.engine.fail("create", errors.New("nothing runs here")) // programs are not the subject of this test
 			for _, m := range all {
 				c.mu.Lock()
-				line := c.line
+				line := c.stream
 				if m.Term == 0 {
 					m.Term, m.Epoch = c.term, c.epoch
 				}

@@ -48,37 +48,37 @@ type cluster struct {
 	ended     chan struct{}
 	err       error
 
-	mu       sync.Mutex
-	leader   string // leader is the name of the leading control node, such as "c1", or "" if there is none.
-	believed string // believed is the node to which the other control nodes redirect the agent.
-	term     uint64
-	epoch    uint64 // epoch is the number that the leader has given to the agent's current registration.
-	expired  bool   // If expired is set, the leader treats the agent's current registration as ended.
-	mute     bool   // If mute is set, the leader does not respond to heartbeats.
-	noAcks   bool   // If noAcks is set, the leader does not acknowledge the status reports of attempts.
-	stale    bool   // If stale is set, the leader answers each status report by saying that the attempt is obsolete.
-	refuse   string // If refuse is set, the leader refuses registrations with this reason.
-	forget   []task.AttemptID
-	hellos   []hello
-	visits   []string // visits lists the control nodes to which the agent has opened a stream.
-	beats    []*ecsv1.Heartbeat
+	mu         sync.Mutex
+	leader     string // leader is the name of the leading control node, such as "c1", or "" if there is none.
+	redirectTo string // redirectTo is the node to which the other control nodes redirect the agent.
+	term       uint64
+	epoch      uint64 // epoch is the number that the leader has given to the agent's current registration.
+	expired    bool   // If expired is set, the leader treats the agent's current registration as ended.
+	mute       bool   // If mute is set, the leader does not respond to heartbeats.
+	noAcks     bool   // If noAcks is set, the leader does not acknowledge the status reports of attempts.
+	stale      bool   // If stale is set, the leader answers each status report by saying that the attempt is obsolete.
+	refuse     string // If refuse is set, the leader refuses registrations with this reason.
+	forget     []task.AttemptID
+	hellos     []hello
+	visits     []string // visits lists the control nodes to which the agent has opened a stream.
+	beats      []*ecsv1.Heartbeat
 	// warm holds how many warm containers the agent has reported. The key is the hash of the containers' settings.
-	warm      map[uint64]int
-	drain     bool
-	prewarms  []*ecsv1.Wish
-	statuses  []status
-	goodbye   time.Time
-	broken    int // broken counts the streams that have ended with an error.
-	line      rpc.Sessions_SessionServer
-	sending   sync.Mutex
-	lateTerms bool // If lateTerms is set, the leader answers a Hello with an outdated Raft term.
+	warm     map[uint64]int
+	drain    bool
+	prewarms []*ecsv1.Wish
+	statuses []status
+	goodbye  time.Time
+	broken   int                        // broken counts the streams that have ended with an error.
+	stream   rpc.Sessions_SessionServer // stream is the agent's open stream to the leader, or nil.
+	sending  sync.Mutex
+	oldTerm  bool // If oldTerm is set, the leader answers a Hello with an outdated Raft term.
 
 	slowWelcome time.Duration // slowWelcome is how long the leader waits before it answers the agent's Hello message.
-	// If strict is set, the leader enforces the lease. It sets expired once its last answer to the agent is older than
-	// the lease plus task.LeaseMargin.
-	strict   bool
-	answered map[uint64]time.Time // answered holds when the leader last answered the agent, for each registration.
-	onHello  func(hello)          // onHello is called with every Hello that the leader receives.
+	// If enforceLease is set, the leader ends the agent's registration (sets expired) once it has not responded to the
+	// agent for task.DefaultLease + task.LeaseMargin.
+	enforceLease bool
+	lastResponse map[uint64]time.Time // lastResponse holds, by epoch, when the leader last responded to the agent.
+	onHello      func(hello)          // onHello is called with every Hello that the leader receives.
 }
 
 type hello struct {
@@ -104,7 +104,8 @@ func inBubble(t *testing.T, test func(c *cluster), options ...func(*Config)) {
 	inBubbleAfter(t, func(*cluster) {}, test, options...)
 }
 
-// inBubbleAfter runs a test against a simulated cluster, as inBubble does. It calls prepare before the agent starts.
+// inBubbleAfter runs a test against a simulated cluster on a fake clock, like inBubble. It also calls prepare before
+// the agent starts.
 func inBubbleAfter(t *testing.T, prepare, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -121,7 +122,8 @@ func inBubbleAfter(t *testing.T, prepare, test func(c *cluster), options ...func
 func newCluster(t *testing.T, dir string, options ...func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: memnet.New(1), engine: newEngine(), library: &library{}, dir: dir,
-		servers: map[string]*grpc.Server{}, answered: map[uint64]time.Time{}, leader: "c1", believed: "c1", term: 1}
+		servers: map[string]*grpc.Server{}, lastResponse: map[uint64]time.Time{},
+		leader: "c1", redirectTo: "c1", term: 1}
 	for _, name := range []string{"c1", "c2", "c3"} {
 		c.serve(name)
 	}
@@ -200,13 +202,13 @@ func (c *cluster) stop() {
 	}
 }
 
-// until polls the function "holds" until it returns true. The test fails if that takes longer than limit.
-func (c *cluster) until(what string, limit time.Duration, holds func() bool) {
+// until polls cond until it returns true. The test fails if that takes longer than limit.
+func (c *cluster) until(what string, limit time.Duration, cond func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(10 * time.Millisecond) {
 		synctest.Wait()
 		c.mu.Lock()
-		ok := holds()
+		ok := cond()
 		c.mu.Unlock()
 		if ok {
 			return
@@ -220,13 +222,13 @@ func (c *cluster) until(what string, limit time.Duration, holds func() bool) {
 // connected waits until the agent has an open stream to the leader.
 func (c *cluster) connected(limit time.Duration) {
 	c.t.Helper()
-	c.until("a session", limit, func() bool { return c.line != nil })
+	c.until("a session", limit, func() bool { return c.stream != nil })
 }
 
 // pause moves the agent's clock forward by d, as if the agent's process had been suspended for that long.
 func (c *cluster) pause(d time.Duration) { c.skew.Add(int64(d)) }
 
-// settings runs the function "change" under the cluster's lock, so that a test can alter the leader's behaviour.
+// settings calls change under the cluster's lock, so that a test can alter the leader's behaviour.
 func (c *cluster) settings(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,21 +272,21 @@ func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
-// say sends a message from the leader to the agent. It fills in the Raft term and the epoch. The epoch is the number
-// that the leader gave the agent when the agent last registered.
+// say sends a message from the leader to the agent. It fills in the Raft term, and the epoch of the agent's current
+// registration.
 func (c *cluster) say(m *ecsv1.ControlMessage) {
 	c.mu.Lock()
-	line := c.line
+	stream := c.stream
 	m.Term, m.Epoch = c.term, c.epoch
 	c.mu.Unlock()
-	c.send(line, m)
+	c.send(stream, m)
 }
 
-func (c *cluster) send(line rpc.Sessions_SessionServer, m *ecsv1.ControlMessage) {
+func (c *cluster) send(stream rpc.Sessions_SessionServer, m *ecsv1.ControlMessage) {
 	c.sending.Lock()
 	defer c.sending.Unlock()
-	if line != nil {
-		_ = line.Send(m)
+	if stream != nil {
+		_ = stream.Send(m)
 	}
 }
 

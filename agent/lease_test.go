@@ -112,7 +112,7 @@ func TestAttemptLapsingDuringRegistrationVoidsIt(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.seen(func() {
 			last := c.hellos[len(c.hellos)-1]
-			if c.line == nil || last.epoch != 0 || has(last.running, long) || len(c.engine.alive()) != 0 {
+			if c.stream == nil || last.epoch != 0 || has(last.running, long) || len(c.engine.alive()) != 0 {
 				t.Errorf("got last hello %+v, want a registration without the attempt that lapsed", last)
 			}
 		})

@@ -5,16 +5,16 @@ import "time"
 // The tests of the whole agent expect these limits of the packages below it.
 const (
 	// Package runner:
-	runningAfter   = 500 * time.Millisecond
-	quickAnswer    = 50 * time.Millisecond
-	startTimeout   = time.Minute
-	confirmTimeout = 30 * time.Second
-	removeFor      = 10 * time.Minute
-	longestPause   = 10 * time.Second
-	collectTimeout = 30 * time.Second
-	collectWait    = 45 * time.Second
-	collectSlots   = 4
-	sigkilled      = 137
+	runningAfter     = 500 * time.Millisecond
+	resultWriteDelay = 50 * time.Millisecond
+	startTimeout     = time.Minute
+	confirmTimeout   = 30 * time.Second
+	removeRetryLimit = 10 * time.Minute
+	longestPause     = 10 * time.Second
+	collectTimeout   = 30 * time.Second
+	collectWait      = 45 * time.Second
+	collectSlots     = 4
+	sigkilled        = 137
 
 	// Package session:
 	resendAfter  = 5 * time.Second

@@ -60,9 +60,9 @@ func (c *cluster) restart(engine *fake.Engine) { c.restartOn(engine.For("n1")) }
 func (c *cluster) restartOn(r runtime.Runtime) {
 	c.cfg.Runtime = r
 	c.install()
-	// c.line still holds the killed agent's stream to the leader. It is cleared before the new agent runs, because
+	// c.stream still holds the killed agent's stream to the leader. It is cleared before the new agent runs, because
 	// clearing it later could erase the new agent's stream.
-	c.settings(func() { c.line = nil })
+	c.settings(func() { c.stream = nil })
 	c.run()
 }
 
@@ -95,30 +95,30 @@ func (c *cluster) distinct(tok task.AttemptID) int {
 func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 	const pullFor, createFor, startFor, runFor = time.Minute, 2 * time.Second, 2 * time.Second, 20 * time.Second
 	for _, tc := range []struct {
-		phase string
-		at    time.Duration // at is the time from the task's assignment until the agent is killed.
-		again bool          // again means that the kill precedes the program's start, so the task is reassigned.
-		mute  bool          // mute means that the leader acknowledges no results before the kill.
+		phase      string
+		killAfter  time.Duration // killAfter is how long after the task's assignment the agent is killed.
+		reassigned bool          // reassigned is set if the kill comes before the program starts.
+		noAcks     bool          // noAcks means that the leader acknowledges no results before the kill.
 	}{
-		{phase: "pulling", at: pullFor / 2, again: true},
-		{phase: "creating", at: pullFor + createFor/2, again: true},
-		{phase: "starting", at: pullFor + createFor + startFor/2, again: true},
-		{phase: "begun", at: pullFor + createFor + startFor},
-		{phase: "running", at: pullFor + createFor + startFor + runFor/2},
-		{phase: "just before its end", at: pullFor + createFor + startFor + runFor - time.Second},
-		{phase: "ended", at: pullFor + createFor + startFor + runFor, mute: true},
-		{phase: "reported", at: pullFor + createFor + startFor + runFor + quickAnswer/2, mute: true},
-		{phase: "in the journal", at: pullFor + createFor + startFor + runFor + time.Second, mute: true},
-		{phase: "acknowledged", at: pullFor + createFor + startFor + runFor + time.Second},
+		{phase: "pulling", killAfter: pullFor / 2, reassigned: true},
+		{phase: "creating", killAfter: pullFor + createFor/2, reassigned: true},
+		{phase: "starting", killAfter: pullFor + createFor + startFor/2, reassigned: true},
+		{phase: "begun", killAfter: pullFor + createFor + startFor},
+		{phase: "running", killAfter: pullFor + createFor + startFor + runFor/2},
+		{phase: "just before its end", killAfter: pullFor + createFor + startFor + runFor - time.Second},
+		{phase: "ended", killAfter: pullFor + createFor + startFor + runFor, noAcks: true},
+		{phase: "reported", killAfter: pullFor + createFor + startFor + runFor + resultWriteDelay/2, noAcks: true},
+		{phase: "in the journal", killAfter: pullFor + createFor + startFor + runFor + time.Second, noAcks: true},
+		{phase: "acknowledged", killAfter: pullFor + createFor + startFor + runFor + time.Second},
 	} {
 		t.Run(tc.phase, func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
 				engine.Slow(createFor, startFor)
-				c.settings(func() { c.noAcks = tc.mute })
+				c.settings(func() { c.noAcks = tc.noAcks })
 				spec := task.Spec{Image: "slow", Command: []string{"echo", "one", ";", "sleep", runFor.String(), ";", "echo", "two", ";", "exit", "3"}}
 				tok := c.assign("t1", spec)
-				time.Sleep(tc.at)
+				time.Sleep(tc.killAfter)
 				c.killAgent(engine)
 				time.Sleep(2 * time.Second)
 				c.settings(func() { c.noAcks = false })
@@ -127,10 +127,10 @@ func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 				if h.epoch != tok.Epoch {
 					t.Errorf("got hello %+v, want epoch %d resumed", h, tok.Epoch)
 				}
-				if acked := tc.phase == "acknowledged"; has(h.running, tok) == (tc.again || acked) {
+				if acked := tc.phase == "acknowledged"; has(h.running, tok) == (tc.reassigned || acked) {
 					t.Errorf("got hello %+v, want the attempt named exactly if it may have begun", h)
 				}
-				if tc.again {
+				if tc.reassigned {
 					c.connected(5 * time.Second)
 					c.assignAs(tok, spec)
 				}
@@ -165,9 +165,8 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 		t.Run(fmt.Sprint(max), func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				// The agent records when it last heard from the leader, and takes the time 0 to mean "never". The
-				// test's clock starts at 0, so wait for a later heartbeat. Otherwise the restarted agent would not take
-				// over the task.
+				// The restarted agent takes over the task only if the saved time of its last contact with the leader is
+				// not 0, which means "never". The test's clock starts at 0, so wait for a later heartbeat.
 				time.Sleep(2 * time.Second)
 				tok := c.assign("t1", task.Spec{Image: "i", Command: append(slices.Clone(script), "exit", "0"), MaxOutput: int64(max)})
 				for i := range 6 {
@@ -198,8 +197,8 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 // A restarted agent deletes unneeded stdout and stderr files while it is still taking over the running attempts. It
 // must not delete a file that an attempt is about to reopen. The test uses many attempts to make that race likely.
 //
-// A container keeps its program's latest output, and can send it to the restarted agent again. That could hide the loss
-// of a file, so each program prints more than its container keeps.
+// Each program prints more than its container buffers. A container sends its buffered output to the restarted agent
+// again, which could hide the loss of a file.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
@@ -387,13 +386,13 @@ func TestContainerThatVanishedMeanwhileIsInterrupted(t *testing.T) {
 	})
 }
 
-// Until the agent has written a program's stdout and stderr to disk, only the container has a copy that survives a
-// restart of the agent. Ending the container deletes that copy, so the agent has to write to disk first.
+// The agent must write a program's stdout and stderr to disk before it ends the container. Until then, the container
+// has the only copy that survives a restart of the agent, and ending the container deletes that copy.
 func TestOutputIsSecuredBeforeItsContainerIsEnded(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
-		// The agent records when it last heard from the leader, and takes the time 0 to mean "never". The test's clock
-		// starts at 0, so wait for a later heartbeat. Otherwise the restarted agent would not take over the task.
+		// The restarted agent takes over the task only if the saved time of its last contact with the leader is not 0,
+		// which means "never". The test's clock starts at 0, so wait for a later heartbeat.
 		time.Sleep(2 * time.Second)
 		tok := c.assign("t1", command("echo out;sleep 1h"))
 		time.Sleep(runningAfter / 2)

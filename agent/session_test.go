@@ -47,9 +47,9 @@ func TestNewLeaderIsFoundWithinASecond(t *testing.T) {
 		c.settings(func() { c.leader = "" })
 		c.net.Host("c1").Crash(true)
 		time.Sleep(3 * time.Second)
-		c.settings(func() { c.believed = "" })
+		c.settings(func() { c.redirectTo = "" })
 		time.Sleep(100 * time.Millisecond)
-		c.settings(func() { c.leader, c.believed, c.term = "c3", "c3", 2 })
+		c.settings(func() { c.leader, c.redirectTo, c.term = "c3", "c3", 2 })
 		if h := c.helloNumber(2, time.Second); h.control != "c3" || h.epoch == 0 {
 			t.Errorf("got hello %+v, want c3 to see the epoch resumed", h)
 		}
@@ -72,14 +72,14 @@ func TestUnreachableNodesCostLittle(t *testing.T) {
 	inBubbleAfter(t, func(c *cluster) {
 		c.net.Host("c1").Crash(true)
 		c.net.Host("c3").Crash(true)
-		c.leader, c.believed = "c2", "c2"
+		c.leader, c.redirectTo = "c2", "c2"
 	}, func(c *cluster) {
 		c.helloNumber(1, 2200*time.Millisecond)
 	})
 }
 
 func TestRedirectIsFollowedAtOnce(t *testing.T) {
-	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "c2", "c2" }, func(c *cluster) {
+	inBubbleAfter(t, func(c *cluster) { c.leader, c.redirectTo = "c2", "c2" }, func(c *cluster) {
 		h := c.helloNumber(1, 0)
 		if h.control != "c2" {
 			t.Errorf("got hello at %s, want c2", h.control)
@@ -90,7 +90,7 @@ func TestRedirectIsFollowedAtOnce(t *testing.T) {
 }
 
 func TestNodesWithoutALeaderAreTriedInTurn(t *testing.T) {
-	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "", "" }, func(c *cluster) {
+	inBubbleAfter(t, func(c *cluster) { c.leader, c.redirectTo = "", "" }, func(c *cluster) {
 		time.Sleep(30 * time.Second)
 		c.seen(func() {
 			for _, name := range []string{"c1", "c2", "c3"} {
@@ -111,7 +111,7 @@ func TestNodesWithoutALeaderAreTriedInTurn(t *testing.T) {
 }
 
 func TestRedirectInACircleIsNotFollowedForEver(t *testing.T) {
-	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "", "c1" }, func(c *cluster) {
+	inBubbleAfter(t, func(c *cluster) { c.leader, c.redirectTo = "", "c1" }, func(c *cluster) {
 		time.Sleep(10 * time.Second)
 		c.seen(func() {
 			if n := len(c.visits); n > 100 {
@@ -220,7 +220,7 @@ func TestTermThatChangesOnASessionWantsANewHello(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		// A leader that contradicts itself is not asked again without a pause.
-		c.settings(func() { c.lateTerms, c.term = true, 3 })
+		c.settings(func() { c.oldTerm, c.term = true, 3 })
 		time.Sleep(5 * time.Second)
 		c.seen(func() {
 			if n := len(c.hellos); n > 50 {

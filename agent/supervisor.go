@@ -40,51 +40,53 @@ type supervisor struct {
 	// leftovers is signalled when a runner or an earlier agent process has left a container behind. The signal wakes
 	// the sweeper, which removes such containers.
 	leftovers chan struct{}
-	// erasing is a semaphore. It limits how many ended attempts have their files deleted at the same time.
-	erasing chan struct{}
-	// claimed holds the IDs of the attempts that have a container or may still get one.
+	// eraseSlots is a semaphore. It limits how many ended attempts have their files deleted at the same time.
+	eraseSlots chan struct{}
+	// claimed holds the IDs of the attempts that have a container or may still get one. The cleanup of leftover
+	// containers skips these attempts.
 	claimed sync.Map
 
-	base     context.Context
-	attempts map[task.AttemptID]*attempt
-	recent   recent
-	live     int // live counts the runners whose goroutine has not ended.
-	// leaving means that the node is leaving the cluster. See Assign for which attempts may still start.
+	base        context.Context
+	attempts    map[task.AttemptID]*attempt
+	recent      recent
+	liveRunners int // liveRunners counts the runners whose goroutine has not ended.
+	// leaving means that the node is leaving the cluster. Only sandboxes may still start (see Assign).
 	leaving bool
 	closed  bool // closed means that no more attempts are started.
 	waiters []*waiter
 	runners sync.WaitGroup
 
-	// running counts the attempts that have not ended. removals counts the ended attempts whose container has yet to be
-	// removed. Agent.Status reports both numbers.
+	// Agent.Status reports these two counts. running counts the attempts that have not ended. removals counts the ended
+	// attempts whose container has yet to be removed.
 	running, removals atomic.Int64
 }
 
 // attempt holds the supervisor's state for one attempt on this node.
 type attempt struct {
 	*runner.Runner
-	id       task.AttemptID
-	spec     *task.Spec
-	ended    bool // ended means that the attempt's program and container have stopped.
-	reported bool // reported means that the attempt has ended with a result to send to the leader.
-	acked    bool // acked means that the leader has acknowledged the result.
-	done     bool // done means that the container was removed, or was left for a later cleanup.
-	erased   bool // erased means that the deletion of the attempt's files has begun.
-	taken    bool // taken means that the attempt is a sandbox that was already picked for a move to another node.
-	spooled  bool // spooled means that some of the attempt's output exists only on this node's disk.
+	id           task.AttemptID
+	spec         *task.Spec
+	ended        bool // ended means that the attempt's program and container have stopped.
+	hasResult    bool // hasResult means that the attempt has ended with a result to send to the leader.
+	acked        bool // acked means that the leader has acknowledged the result.
+	done         bool // done means that the container was removed, or was left for a later cleanup.
+	eraseStarted bool // eraseStarted means that the deletion of the attempt's files has begun.
+	moving       bool // moving means that the attempt is a sandbox that was picked for a move to another node.
+	keepOutput   bool // keepOutput means that the attempt's output must stay on this node's disk for clients to read.
 }
 
-// waiter represents a blocked call of await. The supervisor closes done once holds returns true.
+// waiter represents a blocked call of await. The supervisor closes done once cond returns true.
 type waiter struct {
-	holds func() bool
-	done  chan struct{}
+	cond func() bool
+	done chan struct{}
 }
 
 func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal,
 	sp *spool.Spool, d *damage.Detector, m *metrics.Metrics) *supervisor {
 	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, damage: d, metrics: m,
-		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1), erasing: make(chan struct{}, DefaultRemovals),
-		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
+		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1),
+		eraseSlots: make(chan struct{}, DefaultRemovals),
+		attempts:   map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
 // run executes the functions that other goroutines pass to the do method. It returns once ctx has ended and all runners
@@ -100,7 +102,7 @@ func (s *supervisor) run(ctx context.Context) {
 			s.checkWaiters()
 		case <-ctx.Done():
 			s.closed = true
-			for s.live > 0 {
+			for s.liveRunners > 0 {
 				(<-s.calls)()
 			}
 			s.runners.Wait()
@@ -139,7 +141,7 @@ func (s *supervisor) checkWaiters() {
 	gauge(s.metrics, "removals_pending", removing)
 	waiting := s.waiters[:0]
 	for _, w := range s.waiters {
-		if w.holds() {
+		if w.cond() {
 			close(w.done)
 		} else {
 			waiting = append(waiting, w)
@@ -149,9 +151,9 @@ func (s *supervisor) checkWaiters() {
 	s.waiters = waiting
 }
 
-// await blocks until holds returns true. The supervisor's goroutine calls holds after every change.
-func (s *supervisor) await(ctx context.Context, holds func() bool) error {
-	w := &waiter{holds: holds, done: make(chan struct{})}
+// await blocks until cond returns true. The supervisor's goroutine calls cond after every change.
+func (s *supervisor) await(ctx context.Context, cond func() bool) error {
+	w := &waiter{cond: cond, done: make(chan struct{})}
 	if err := s.do(func() { s.waiters = append(s.waiters, w) }); err != nil {
 		return err
 	}
@@ -162,17 +164,17 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 		return errStopped
 	case <-ctx.Done():
 		// The waiter is no longer needed. Its condition is made always true, so that checkWaiters removes it.
-		_ = s.do(func() { w.holds = func() bool { return true } })
+		_ = s.do(func() { w.cond = func() bool { return true } })
 		return ctx.Err()
 	}
 }
 
-// Assign starts an attempt. It ignores an attempt that is already known, or whose epoch is not the node's current one.
-// The node gets a new epoch each time it registers with the leader.
+// Assign starts an attempt. It ignores an attempt that it already knows. It also ignores an attempt that was assigned
+// under another epoch, that is, under another registration of this node with the leader.
 //
-// While the node is leaving the cluster, Assign ignores all tasks except sandboxes. A sandbox is at_most_once, so the
-// leader would not run it elsewhere if it were ignored. The node therefore starts the sandbox, and then has it moved to
-// another node. After takeSandboxes has reported that all sandboxes are handed over, Assign ignores sandboxes too.
+// While the node is leaving the cluster, Assign starts only sandboxes, which are then moved to another node. A sandbox
+// is at_most_once, so the leader would not run an ignored one elsewhere. Once takeSandboxes has returned an empty list,
+// Assign ignores sandboxes too.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
@@ -194,15 +196,15 @@ func (s *supervisor) Assign(a runner.Assignment) error {
 func (s *supervisor) launch(m *attempt) {
 	s.attempts[m.id] = m
 	s.claimed.Store(m.id, true)
-	s.live++
+	s.liveRunners++
 	s.runners.Go(func() {
-		leftover := m.Run(func(result *task.Result, spooled bool) { _ = s.do(func() { s.ended(m, result, spooled) }) })
+		leftover := m.Run(func(result *task.Result, keep bool) { _ = s.do(func() { s.ended(m, result, keep) }) })
 		_ = s.do(func() { s.done(m, leftover) })
 	})
 }
 
-func (s *supervisor) ended(m *attempt, result *task.Result, spooled bool) {
-	m.ended, m.reported, m.spooled = true, result != nil, spooled
+func (s *supervisor) ended(m *attempt, result *task.Result, keepOutput bool) {
+	m.ended, m.hasResult, m.keepOutput = true, result != nil, keepOutput
 	outcome := "abandoned"
 	if result != nil {
 		outcome = string(result.Outcome)
@@ -219,7 +221,7 @@ func (s *supervisor) ended(m *attempt, result *task.Result, spooled bool) {
 
 func (s *supervisor) done(m *attempt, leftover bool) {
 	m.done = true
-	s.live--
+	s.liveRunners--
 	s.claimed.Delete(m.id)
 	if leftover {
 		wait.Notify(s.leftovers)
@@ -227,27 +229,30 @@ func (s *supervisor) done(m *attempt, leftover bool) {
 	s.forgetIfDone(m)
 }
 
-// forgetIfDone deletes an attempt's files once the leader has acknowledged the result. It forgets the attempt once the
-// runner has returned and no result remains to be acknowledged.
+// forgetIfDone deletes an attempt's files once the leader has acknowledged the result. It drops the attempt from
+// s.attempts once the runner has returned and no result remains to be acknowledged.
 func (s *supervisor) forgetIfDone(m *attempt) {
-	if m.reported && m.acked && !m.erased {
-		m.erased = true
-		s.runners.Go(func() { s.erase(m.id, m.spooled) })
+	if m.hasResult && m.acked && !m.eraseStarted {
+		m.eraseStarted = true
+		s.runners.Go(func() { s.erase(m.id, m.keepOutput) })
 	}
-	if m.done && (m.acked || !m.reported) {
+	if m.done && (m.acked || !m.hasResult) {
 		delete(s.attempts, m.id)
 		s.recent.add(m.id)
 	}
 }
 
-// erase removes the files of an attempt whose result the leader has acknowledged. It can be slow, so it must not run on
-// the supervisor's goroutine. There it would delay the leader's messages, including those that renew the node's lease.
-// If a thousand tasks ended together on a slow disk, the lease would expire.
-func (s *supervisor) erase(id task.AttemptID, spooled bool) {
-	s.erasing <- struct{}{}
-	defer func() { <-s.erasing }()
+// erase deletes an attempt's journal record, and also its output unless keepOutput is set. It is called once the leader
+// has acknowledged the result.
+//
+// erase can be slow, so it must not run on the supervisor's goroutine. It would hold up the leader's messages there,
+// including those that renew the node's lease. If a thousand tasks ended together on a slow disk, the lease would
+// expire.
+func (s *supervisor) erase(id task.AttemptID, keepOutput bool) {
+	s.eraseSlots <- struct{}{}
+	defer func() { <-s.eraseSlots }()
 	s.journal.Remove(id)
-	if !spooled {
+	if !keepOutput {
 		s.spool.Release(id)
 	}
 }
@@ -270,14 +275,15 @@ func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []strin
 	})
 }
 
-// Answered handles the leader's acknowledgement of an attempt's status report. It implements session.Attempts.
+// Answered handles the leader's acknowledgement of an attempt's status report. final means that the report was about
+// the attempt's end. stale means that the leader no longer needs the attempt. Answered implements session.Attempts.
 func (s *supervisor) Answered(id task.AttemptID, final, stale bool) error {
 	return s.do(func() {
 		s.reporter.Acknowledge(id, final || stale)
 		m := s.attempts[id]
 		switch {
 		case m == nil:
-		case m.reported && (final || stale):
+		case m.hasResult && (final || stale):
 			m.acked = true
 			s.forgetIfDone(m)
 		case stale:
@@ -295,7 +301,7 @@ func (s *supervisor) Unsettled(ctx context.Context, awaitAbandoned bool) (runnin
 			switch abandoned := !m.ended && m.Abandoned() != nil; {
 			case abandoned && awaitAbandoned:
 				return false
-			case !m.ended && !abandoned, m.reported && !m.acked:
+			case !m.ended && !abandoned, m.hasResult && !m.acked:
 				a := session.Unsettled{ID: id, Ended: m.ended}
 				if m.spec.Exec {
 					a.HostsVersion, a.Hosts = m.Hosts().Newest()
@@ -323,7 +329,7 @@ func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {
 }
 
 // awaitUnended waits until the attempt has been assigned to this node, and returns the attempt's runner. It returns nil
-// if the attempt or ctx has ended.
+// if the attempt has already ended, or if ctx ends first.
 func (s *supervisor) awaitUnended(ctx context.Context, id task.AttemptID) *runner.Runner {
 	if s.await(ctx, func() bool { return s.attempts[id] != nil || s.recent.has(id) }) != nil {
 		return nil
@@ -342,14 +348,16 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
 // takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the
-// cluster. It returns each sandbox only once, and the caller repeats the call until the result is empty. A sandbox that
-// started after that would never be moved, so an empty result also stops the supervisor from starting attempts.
+// cluster. It returns each sandbox only once. The caller repeats the call until the list is empty.
+//
+// When takeSandboxes returns an empty list, it also stops the supervisor from starting attempts. A sandbox that started
+// later would never be moved.
 func (s *supervisor) takeSandboxes() (all []move.Sandbox) {
 	// The error is ignored, because s.do fails only after the supervisor has stopped. No sandbox runs then.
 	_ = s.do(func() {
 		for _, m := range s.attempts {
-			if isSandbox(m) && !m.ended && !m.taken {
-				m.taken = true
+			if isSandbox(m) && !m.ended && !m.moving {
+				m.moving = true
 				all = append(all, move.Sandbox{ID: m.id, Owner: m.Owner(), Settled: m.Settled(), Log: m.Log()})
 			}
 		}
@@ -384,5 +392,5 @@ func (s *supervisor) awaitAll(ctx context.Context, cond func(*attempt) bool) err
 
 func isSandbox(m *attempt) bool  { return m.spec.Idle }
 func hasEnded(m *attempt) bool   { return m.ended }
-func isSettled(m *attempt) bool  { return m.ended && (m.acked || !m.reported) }
+func isSettled(m *attempt) bool  { return m.ended && (m.acked || !m.hasResult) }
 func isFinished(m *attempt) bool { return m.done }
