@@ -43,27 +43,26 @@ func (noUsers) Release(context.Context, string) {}
 // sizeOf returns the total size of the images, and counts a shared layer only once. In the engine, two images share a
 // layer only if all the layers below that layer are the same too.
 func sizeOf(images []Image) (total int64) {
-	// A position identifies a layer together with the layers below it. The loop numbers the distinct positions,
-	// starting at 1, and adds a layer's size only when its position is new.
-	type position struct {
-		below int // below is the number of the position directly under this layer, or 0 if there is none.
-		id    string
+	// A chain is a layer together with all layers below it. The loop numbers the distinct chains, starting at 1, and
+	// adds the size of a chain's top layer when it first sees that chain.
+	type chain struct {
+		parent int // parent is the number of the chain under the top layer, or 0 if there is none.
+		id     string
 	}
-	numbers := make(map[position]int)
+	chainNumbers := make(map[chain]int)
 	for _, image := range images {
-		var at position
+		var current chain
 		for _, l := range image.Layers {
-			at.id = l.ID
-			if numbers[at] == 0 {
-				number := len(numbers) + 1
-				numbers[at] = number
+			current.id = l.ID
+			if chainNumbers[current] == 0 {
+				number := len(chainNumbers) + 1
+				chainNumbers[current] = number
 				total += l.Bytes
 			}
-			// If the ID is an absolute path, the agent itself has unpacked the layer into that directory. Unlike the
-			// engine's layers, such a layer is shared even by images whose lower layers differ, so at.below is left
-			// unchanged.
+			// An absolute path as ID means that the agent has unpacked the layer itself. Images share such a layer even
+			// if their lower layers differ, so it does not become part of the next layer's chain.
 			if !filepath.IsAbs(l.ID) {
-				at.below = numbers[at]
+				current.parent = chainNumbers[current]
 			}
 		}
 	}
@@ -76,13 +75,13 @@ type Collector struct {
 	users   Users
 	// failedAt maps the handle of an image to the time at which its removal last failed.
 	failedAt sync.Map
-	// turn is a semaphore that lets only one removal run at a time.
-	turn chan struct{}
+	// removing is a semaphore that lets only one removal run at a time.
+	removing chan struct{}
 }
 
 // NewCollector returns the Collector of a Catalog.
 func NewCollector(catalog *Catalog) *Collector {
-	return &Collector{catalog: catalog, users: noUsers{}, turn: make(chan struct{}, 1)}
+	return &Collector{catalog: catalog, users: noUsers{}, removing: make(chan struct{}, 1)}
 }
 
 // SetUsers tells the Collector where to ask which images are in use. It must be called before the other methods.
@@ -98,8 +97,9 @@ func (c *Collector) Owns(handle string) bool {
 	return slices.ContainsFunc(c.list(), func(image Image) bool { return image.Handle == handle })
 }
 
-// unused returns the images that can be removed now and have been unused for at least age.
-func (c *Collector) unused(age time.Duration) []Image {
+// removable returns the images that have been unused for at least age. It leaves out images whose removal has failed
+// within the last retryRemovalAfter.
+func (c *Collector) removable(age time.Duration) []Image {
 	return slices.DeleteFunc(c.list(), func(image Image) bool {
 		failedAt, ok := c.failedAt.Load(image.Handle)
 		failedRecently := ok && time.Since(failedAt.(time.Time)) < retryRemovalAfter
@@ -125,27 +125,27 @@ func nextToRemove(images []Image) (next Image) {
 	return next
 }
 
-// alone runs do() while no other removal of images is in progress. If ctx ends while it waits for its turn, it returns
-// without running do().
-func (c *Collector) alone(ctx context.Context, do func()) {
+// exclusively calls do while no other removal of images is in progress. If ctx ends during the wait, do is not called.
+func (c *Collector) exclusively(ctx context.Context, do func()) {
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.removing <- struct{}{}:
+		defer func() { <-c.removing }()
 		do()
 	case <-ctx.Done():
 	}
 }
 
-// removeOne removes one of the images that have been unused for at least age, and reports whether it succeeded. It
-// first passes the candidates to the function wanted, and removes nothing if wanted returns false. If the engine
-// refuses to remove an image, removeOne tries the next candidate.
-func (c *Collector) removeOne(ctx context.Context, age time.Duration, why string, wanted func([]Image) bool) bool {
+// removeOne removes one image that has been unused for at least age, and reports whether it succeeded. It removes
+// nothing if shouldRemove returns false for the list of candidates. If the engine refuses to remove an image, removeOne
+// tries the next candidate.
+func (c *Collector) removeOne(ctx context.Context, age time.Duration, why string,
+	shouldRemove func([]Image) bool) bool {
 	gone := false
-	c.alone(ctx, func() {
+	c.exclusively(ctx, func() {
 		tried := map[string]bool{}
 		for !gone && ctx.Err() == nil {
-			candidates := slices.DeleteFunc(c.unused(age), func(image Image) bool { return tried[image.Handle] })
-			if len(candidates) == 0 || !wanted(candidates) {
+			candidates := slices.DeleteFunc(c.removable(age), func(image Image) bool { return tried[image.Handle] })
+			if len(candidates) == 0 || !shouldRemove(candidates) {
 				return
 			}
 			next := nextToRemove(candidates)
@@ -156,17 +156,16 @@ func (c *Collector) removeOne(ctx context.Context, age time.Duration, why string
 	return gone
 }
 
-// RemoveUnused implements disk.Cache.RemoveUnused. It skips images that were used very recently (within requestGrace),
-// because a task may be about to start from them. If only such images are left, it waits for requestGrace and tries
-// again. If it gave up instead, the disk manager could kill a task to free space that removing an image would have
-// freed.
+// RemoveUnused implements disk.Cache.RemoveUnused. It skips images that were used within the last requestGrace, because
+// a task may be about to start from them. If no other image can be removed, it waits for requestGrace and tries again.
+// Without that second try, the disk manager could kill a task although removing an image would have been enough.
 func (c *Collector) RemoveUnused(ctx context.Context) (removed bool) {
 	const why = "the disk is short"
 	always := func([]Image) bool { return true }
 	if c.removeOne(ctx, requestGrace, why, always) {
 		return true
 	}
-	if len(c.unused(0)) == 0 || wait.Sleep(ctx, requestGrace) != nil {
+	if len(c.removable(0)) == 0 || wait.Sleep(ctx, requestGrace) != nil {
 		return false
 	}
 	return c.removeOne(ctx, requestGrace, why, always)
@@ -174,9 +173,8 @@ func (c *Collector) RemoveUnused(ctx context.Context) (removed bool) {
 
 // RemoveIdle implements disk.Cache.RemoveIdle.
 func (c *Collector) RemoveIdle(ctx context.Context, lack disk.Amount) (removed bool) {
-	// lack is the amount of space to free. If the disk is mostly filled by other files, removing images would hardly
-	// help. So an image is removed only if the images that have not been used lately add up to more than a quarter of
-	// lack.Bytes, or if inodes are needed.
+	// lack is the amount to free. If the disk is mostly filled by other files, removing images would hardly help. So an
+	// image is removed only if inodes are needed, or if the idle images add up to more than lack.Bytes/4.
 	helps := func(idle []Image) bool { return lack.Inodes > 0 || sizeOf(idle) > lack.Bytes/4 }
 	return c.removeOne(ctx, idleAfter, "the disk is filling up", helps)
 }
@@ -202,7 +200,7 @@ func (c *Collector) RemoveDamaged(ctx context.Context, names []string) (gone boo
 		unreadable := errors.As(err, new(*runtime.UnreadableImage))
 		return !unreadable && len(c.catalog.cfg.Damage.DamagedWith(found.ID)) == 0
 	}
-	c.alone(ctx, func() {
+	c.exclusively(ctx, func() {
 		damaged := slices.DeleteFunc(c.list(), func(image Image) bool {
 			return !slices.Contains(names, image.Handle) || isIntact(image.Handle)
 		})

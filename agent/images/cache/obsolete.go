@@ -21,7 +21,7 @@ func (c *Collector) RemoveUseless(ctx context.Context) {
 			c.catalog.confirm(ctx, image.Handle)
 		}
 	}
-	c.alone(ctx, func() {
+	c.exclusively(ctx, func() {
 		for _, image := range c.list() {
 			unused := time.Since(image.Used)
 			// The engine may complete a pull after the agent has given up, so an incomplete pull is kept for idleAfter.
@@ -58,7 +58,7 @@ func (c *Collector) RemoveDeleted(ctx context.Context, existing func(context.Con
 	for id := range gone {
 		catalog.cfg.Unpacked.ForgetBlob(id)
 	}
-	c.alone(ctx, func() {
+	c.exclusively(ctx, func() {
 		obsolete := catalog.engine.obsolete(gone)
 		for _, image := range stored {
 			if image.Unpacked && gone[image.Name] {

@@ -9,12 +9,12 @@ import (
 	"ecs/internal/wait"
 )
 
-// maxExamined limits how many error messages Examine remembers for each image. Examine remembers why containers have
-// failed to start, so that it does not check the image twice for the same error.
-const maxExamined = 64
+// maxCheckedFailures limits how many error messages Examine remembers for each image. Examine remembers them so that
+// the same failure to start a container does not cause a second check.
+const maxCheckedFailures = 64
 
-// repeatAfter is the pause before Recheck repeats a check that was aborted.
-const repeatAfter = 500 * time.Millisecond
+// retryPause is the pause before Recheck repeats a check that was aborted.
+const retryPause = 500 * time.Millisecond
 
 // Condition is what a Detector knows about the files of an image.
 type Condition int
@@ -26,16 +26,16 @@ const (
 	Damaged
 )
 
-// ObserveStart tells the Detector that a container of the image with the given id has started or has failed to start.
-// The Detector asks the container c, unless it is nil, where the image's layers are. If the layers are due to be
-// checked for damage, ObserveStart requests the check and does not wait for it.
+// ObserveStart tells the Detector that the container c has started or has failed to start. id identifies the
+// container's image. The Detector learns the directories of the image's layers from c, which may be nil. If a routine
+// check of the image is due, ObserveStart requests the check and does not wait for it.
 func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if d == nil {
 		return
 	}
 	d.mu.Lock()
 	image := d.images[id]
-	needsDirs := image != nil && (image.dirs == nil || failed || time.Now().After(image.due))
+	needsDirs := image != nil && (image.dirs == nil || failed || time.Now().After(image.routineDue))
 	d.mu.Unlock()
 
 	var dirs []string
@@ -57,7 +57,7 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 		image = &imageRecord{Name: image.Name, Aliases: image.Aliases, Digest: image.Digest, dirs: dirs}
 		d.images[id] = image
 	}
-	if image.dirs != nil && time.Now().After(image.due) {
+	if image.dirs != nil && time.Now().After(image.routineDue) {
 		d.requestLocked(image)
 	}
 }
@@ -76,7 +76,7 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	if image == nil || image.dirs == nil {
 		return Unknown
 	}
-	if !slices.Contains(image.examined, failure) && !d.damagedLocked(image) {
+	if !slices.Contains(image.checkedFailures, failure) && !d.damagedLocked(image) {
 		c := d.requestUrgentLocked(image)
 		d.mu.Unlock()
 		err := wait.Signal(ctx, c.done)
@@ -87,8 +87,8 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 		if c.aborted && !d.damagedLocked(image) {
 			return Unknown
 		}
-		excess := max(0, len(image.examined)+1-maxExamined)
-		image.examined = append(image.examined[excess:], failure)
+		excess := max(0, len(image.checkedFailures)+1-maxCheckedFailures)
+		image.checkedFailures = append(image.checkedFailures[excess:], failure)
 	}
 	switch {
 	case d.damagedLocked(image):
@@ -99,60 +99,60 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	return Intact
 }
 
-// Recheck is called after a program has failed. It requests a check of the program's image for damage, unless the image
-// has just been checked. The returned function waits for the check and reports whether the image is damaged. That
-// function repeats a check that was aborted, and returns false if its context ends first.
+// Recheck requests a check of an image for damage after a task's program has failed, unless the image has just been
+// checked. The returned function waits for the check and reports whether the image is damaged. The function repeats an
+// aborted check, and returns false if its context ends first.
 func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 	if d == nil {
 		return func(context.Context) bool { return false }
 	}
-	c := d.requestAfterFailure(id)
+	c := d.requestRecheck(id)
 	return func(ctx context.Context) bool {
 		for c != nil {
 			if wait.Signal(ctx, c.done) != nil {
 				return false
 			}
-			// Repeating the check is useless if no earlier checksums exist to compare with.
+			// Repeating the check is useless if the image has no earlier checksums to compare with.
 			worthRepeating := c.aborted && d.DamagedWith(id) == nil && d.Layers(id) != nil
 			if !worthRepeating {
 				break
 			}
-			if wait.Sleep(ctx, repeatAfter) != nil {
+			if wait.Sleep(ctx, retryPause) != nil {
 				return false
 			}
-			c = d.requestAfterFailure(id)
+			c = d.requestRecheck(id)
 		}
 		return len(d.DamagedWith(id)) > 0
 	}
 }
 
-// requestAfterFailure requests an urgent check of an image. It returns nil if the image's layers are not known, or have
-// just been checked.
-func (d *Detector) requestAfterFailure(id string) *check {
+// requestRecheck requests an urgent check of an image. It returns nil if the image's layers are not known, or have just
+// been checked.
+func (d *Detector) requestRecheck(id string) *check {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	image := d.images[id]
-	if image == nil || image.dirs == nil || !time.Now().After(image.dueAfterFailure) {
+	if image == nil || image.dirs == nil || !time.Now().After(image.recheckDue) {
 		return nil
 	}
 	return d.requestUrgentLocked(image)
 }
 
-// HasChanged reports whether the layer in dir may be damaged. It computes the layer's checksum now, and compares the
-// result with the first checksum that was recorded for the layer. If there is a first checksum but the new one cannot
-// be computed, HasChanged returns true, and does not mark the layer as damaged.
+// HasChanged reports whether the layer in dir may be damaged. It computes the layer's checksum now, and compares it
+// with the baseline, which is the layer's first checksum. If the layer has a baseline but cannot be measured now,
+// HasChanged returns true without marking the layer as damaged.
 func (d *Detector) HasChanged(ctx context.Context, dir string) bool {
 	now, _, err := measureLayer(ctx, dir)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	before := d.layerLocked(dir)
-	if before == nil {
+	baseline := d.baselineLocked(dir)
+	if baseline == nil {
 		return d.damaged[dir]
 	}
 	if err != nil {
 		return true
 	}
-	if before.Sum != now.Sum {
+	if baseline.Sum != now.Sum {
 		d.damaged[dir] = true
 	}
 	return d.damaged[dir]

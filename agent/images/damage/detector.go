@@ -2,7 +2,8 @@
 //
 // The container engine never checks its layers for damage, and never downloads a layer that it believes it has. This
 // package therefore computes a checksum for each layer. The checksum covers the metadata of the layer's files, but not
-// their contents. A layer is damaged if a later checksum differs from the first one.
+// their contents. A layer's first checksum is its baseline. The layer is damaged if a later checksum differs from the
+// baseline.
 package damage
 
 import (
@@ -20,7 +21,7 @@ import (
 // maxRecent limits the number of layers whose latest checksum is cached in Detector.recent.
 const maxRecent = 10_000
 
-// Layer holds the size and the checksum that an unpacked layer had when it was first scanned. Later checksums are
+// Layer holds the size and the checksum that an unpacked layer had when it was first measured. Later checksums are
 // compared with this one to detect damage. A Layer is stored on disk as JSON.
 type Layer struct {
 	Dir    string `json:"dir"`
@@ -47,16 +48,16 @@ type imageRecord struct {
 	// dirs lists the directories of the image's layers. The Detector learns them from a container that uses the image,
 	// and dirs is nil until then.
 	dirs []string
-	// due is the earliest time for the next routine check for damage. The first container start after that time
+	// routineDue is the earliest time for the next routine check for damage. The first container start after that time
 	// triggers the check.
-	due time.Time
-	// dueAfterFailure is the earliest time at which the failure of a program triggers another check of the image.
-	dueAfterFailure time.Time
-	// pending is the requested check of the image that waits to begin, or nil if there is none.
+	routineDue time.Time
+	// recheckDue is the earliest time at which Detector.Recheck requests another check, after a program has failed.
+	recheckDue time.Time
+	// pending is the check that was requested but has not begun, or nil.
 	pending *check
-	// examined holds the error messages of failed container starts that have already triggered a check of the image.
-	// Another failure with the same message triggers no new check.
-	examined []string
+	// checkedFailures holds the error messages of the failed container starts after which the image was checked.
+	// Another failure with one of these messages triggers no new check.
+	checkedFailures []string
 }
 
 // Detector detects damage to the unpacked layers of the images that this agent has fetched. Its methods are safe for
@@ -69,7 +70,7 @@ type Detector struct {
 	// lost while Run is busy.
 	wake chan struct{}
 	// recent caches the latest checksum of each layer, keyed by the layer's directory. Without the cache, a layer that
-	// many images share would be scanned once for each image.
+	// many images share would be measured once for each image.
 	recent *lru.Cache[string, recentLayer]
 
 	mu      sync.Mutex
@@ -127,7 +128,7 @@ func (d *Detector) Forget(name string) {
 			}
 		}
 	}
-	maps.DeleteFunc(d.damaged, func(dir string, _ bool) bool { return d.layerLocked(dir) == nil })
+	maps.DeleteFunc(d.damaged, func(dir string, _ bool) bool { return d.baselineLocked(dir) == nil })
 }
 
 // IDOf returns the id of the image whose name or digest is ref. It returns "" if there is no such image.
@@ -166,8 +167,8 @@ func (d *Detector) DamagedDirs() []string {
 	return slices.Collect(maps.Keys(d.damaged))
 }
 
-// DamagedWith looks up the image with the given id. It returns the names of that image and of all images that share a
-// damaged layer with it. It returns nil if the image is not known to be damaged.
+// DamagedWith returns the names of the image with the given id, and of all images that share a damaged layer with it.
+// It returns nil if the image is not known to be damaged.
 func (d *Detector) DamagedWith(id string) (names []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -189,8 +190,8 @@ func (d *Detector) damagedLocked(image *imageRecord) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return d.damaged[dir] })
 }
 
-// layerLocked returns the size and checksum that were first recorded for the layer in dir, or nil if there are none.
-func (d *Detector) layerLocked(dir string) *Layer {
+// baselineLocked returns the first measurement of the layer in dir, or nil if there is none.
+func (d *Detector) baselineLocked(dir string) *Layer {
 	for _, image := range d.images {
 		if i := slices.IndexFunc(image.Layers, func(l Layer) bool { return l.Dir == dir }); i >= 0 {
 			return &image.Layers[i]

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// measureLayer walks the directory of a layer and returns the layer's size and checksum. changed is the ctime of the
-// directory itself. Files that can't be read count as missing. measureLayer fails only if ctx ends, or if the agent
-// itself lacks file descriptors, memory or permissions.
-func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, err error) {
+// measureLayer walks the directory of a layer, and returns the layer's size and checksum and the ctime of dir itself.
+// Files that can't be read count as missing. measureLayer fails only if ctx ends, or if the agent itself lacks file
+// descriptors, memory or permissions.
+func measureLayer(ctx context.Context, dir string) (l Layer, ctime time.Time, err error) {
 	l.Dir = dir
 	// dir may be a symbolic link to the layer's directory. The trailing slash makes WalkDir follow that link.
 	err = filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error {
@@ -29,7 +29,7 @@ func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, 
 		case err != nil:
 			return nil
 		case l.Inodes == 0:
-			changed = time.Unix(st.Ctim.Unix())
+			ctime = time.Unix(st.Ctim.Unix())
 		}
 		sum := fnv.New64a()
 		fmt.Fprint(sum, path, st.Mode)
@@ -41,7 +41,7 @@ func measureLayer(ctx context.Context, dir string) (l Layer, changed time.Time, 
 		l.Sum += sum.Sum64()
 		return ctx.Err()
 	})
-	return l, changed, err
+	return l, ctime, err
 }
 
 // isAgentsFault reports whether err means that the agent lacks file descriptors, memory or permissions. Such an error

@@ -8,25 +8,26 @@ import (
 )
 
 const (
-	// recheckAfter is the minimum pause between two routine checks of an image for damage.
-	recheckAfter = time.Minute
-	// recheckFactor makes routine checks for damage rarer for images that are slow to check. The pause after a check is
-	// recheckAfter plus recheckFactor times that check's duration.
-	recheckFactor = 200
-	// When a program fails, its image gets an extra check for damage. failureFactor limits how often: the time since
-	// the last check must be at least failureFactor times that check's duration.
-	failureFactor = 20
-	// freshFor is how long after its download a layer is assumed to be intact. Later checks compare the layer with its
-	// first checksum. A match proves the layer intact only if that checksum was computed within freshFor, because a
-	// later one may already include damage.
+	// routinePause is the minimum pause between two routine checks of an image for damage.
+	routinePause = time.Minute
+	// routinePauseFactor makes routine checks rarer for images that are slow to check:
+	//
+	//	pause = routinePause + routinePauseFactor * duration of the last check
+	routinePauseFactor = 200
+	// recheckPauseFactor limits how often failed programs cause an extra check of their image (Detector.Recheck):
+	//
+	//	pause = recheckPauseFactor * duration of the last check
+	recheckPauseFactor = 20
+	// freshFor is how long after its download a layer is assumed to be intact. If a layer's first checksum is computed
+	// later than that, it may already include damage. A match with that checksum then does not prove the layer intact.
 	freshFor = 5 * time.Minute
 )
 
-// recentLayer caches the result of measuring an image layer: its size and its checksum. Until the time in the field
-// due, routine checks for damage use this result instead of measuring the layer again.
+// recentLayer is the cached size and checksum of a layer. Until it expires, routine checks for damage use it instead of
+// measuring the layer again.
 type recentLayer struct {
 	Layer
-	due time.Time
+	expires time.Time
 }
 
 // check is one requested check of an image for damage.
@@ -45,7 +46,7 @@ type check struct {
 func (d *Detector) requestLocked(image *imageRecord) *check {
 	if image.pending == nil {
 		image.pending = &check{done: make(chan struct{})}
-		image.due = time.Now().Add(recheckAfter)
+		image.routineDue = time.Now().Add(routinePause)
 		wait.Notify(d.wake)
 	}
 	return image.pending
@@ -64,21 +65,21 @@ func (d *Detector) Run(ctx context.Context) {
 	var nextWrite time.Time
 	for wait.Signal(ctx, d.wake) == nil {
 		for image, c := range d.takeRequests() {
-			first, err := d.measure(ctx, image, c.urgent)
+			first, err := d.checkImage(ctx, image, c.urgent)
 			c.aborted = err != nil
 			close(c.done)
 			if first && time.Now().After(nextWrite) {
 				began := time.Now()
 				d.file.Write(&d.mu, d.images)
 				// Save the checksums less often if saving is slow, as it is with thousands of images.
-				nextWrite = time.Now().Add(recheckFactor * time.Since(began))
+				nextWrite = time.Now().Add(routinePauseFactor * time.Since(began))
 			}
 		}
 	}
 }
 
-// takeRequests returns the images that wait to be checked for damage, and clears their requests. The caller must close
-// the channel done of each check.
+// takeRequests returns the pending check of each image that has one, and clears imageRecord.pending. The caller must
+// close each check's done channel.
 func (d *Detector) takeRequests() map[*imageRecord]*check {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -92,25 +93,25 @@ func (d *Detector) takeRequests() map[*imageRecord]*check {
 	return requests
 }
 
-// measure checks an image for damage. For each layer, it computes a checksum of the files' metadata, and marks the
-// layer as damaged if that differs from the layer's first checksum. It reports whether this was the image's first
-// check. If a layer cannot be measured, it returns an error, but still marks the damage that it has found until then.
-func (d *Detector) measure(ctx context.Context, image *imageRecord, urgent bool) (first bool, err error) {
+// checkImage measures an image's layers, and marks each layer as damaged whose checksum differs from its baseline. It
+// reports whether this was the image's first check. If a layer cannot be measured, checkImage returns an error, but
+// still marks the damage that it has found so far.
+func (d *Detector) checkImage(ctx context.Context, image *imageRecord, urgent bool) (first bool, err error) {
 	began := time.Now()
 	layers, err := d.measureLayers(ctx, image, urgent)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i, now := range layers {
-		before := d.layerLocked(now.Dir)
-		if before == nil {
+		baseline := d.baselineLocked(now.Dir)
+		if baseline == nil {
 			continue
 		}
-		layers[i] = *before
-		if before.Sum != now.Sum && !d.damaged[now.Dir] {
+		layers[i] = *baseline
+		if baseline.Sum != now.Sum && !d.damaged[now.Dir] {
 			d.damaged[now.Dir] = true
 			d.log.Warn("a layer of an image is damaged, so the image will be fetched again",
-				"dir", now.Dir, "files", now.Inodes, "before", before.Inodes)
+				"dir", now.Dir, "files", now.Inodes, "before", baseline.Inodes)
 		}
 	}
 	if err != nil {
@@ -118,36 +119,36 @@ func (d *Detector) measure(ctx context.Context, image *imageRecord, urgent bool)
 	}
 	first = image.Layers == nil
 	image.Layers = layers
-	image.due = nextDue(began)
-	image.dueAfterFailure = time.Now().Add(failureFactor * time.Since(began))
+	image.routineDue = nextRoutineDue(began)
+	image.recheckDue = time.Now().Add(recheckPauseFactor * time.Since(began))
 	return first, nil
 }
 
 // measureLayers returns the current sizes and checksums of an image's layers. After an error, it returns those of the
-// layers that it has measured until then.
+// layers that it has measured so far.
 func (d *Detector) measureLayers(ctx context.Context, image *imageRecord, urgent bool) ([]Layer, error) {
 	began := time.Now()
 	var layers []Layer
 	for _, dir := range image.dirs {
 		recent, ok := d.recent.Get(dir)
-		if ok && !urgent && began.Before(recent.due) {
+		if ok && !urgent && began.Before(recent.expires) {
 			layers = append(layers, recent.Layer)
 			continue
 		}
 		walkBegan := time.Now()
-		l, changed, err := measureLayer(ctx, dir)
+		l, ctime, err := measureLayer(ctx, dir)
 		if err != nil {
 			return layers, err
 		}
-		cameWithImage := changed.After(image.Began.Add(-time.Second))
+		cameWithImage := ctime.After(image.Began.Add(-time.Second))
 		l.Fresh = cameWithImage && began.Sub(image.Ended) < freshFor
 		layers = append(layers, l)
-		d.recent.Add(dir, recentLayer{l, nextDue(walkBegan)})
+		d.recent.Add(dir, recentLayer{l, nextRoutineDue(walkBegan)})
 	}
 	return layers, nil
 }
 
-// nextDue returns when the next routine check for damage is due. began is the start of the check that has just ended.
-func nextDue(began time.Time) time.Time {
-	return time.Now().Add(recheckAfter + recheckFactor*time.Since(began))
+// nextRoutineDue returns when the next routine check is due. began is the start of the check that has just ended.
+func nextRoutineDue(began time.Time) time.Time {
+	return time.Now().Add(routinePause + routinePauseFactor*time.Since(began))
 }
