@@ -203,16 +203,16 @@ func (c *counter) Write(p []byte) (int, error) {
 // source returns the layer as package unpack reads it. The downloaded bytes are added to arrived.
 //
 // The control nodes have checked that a stored layer's Digest belongs to its files. A registry may lie about that, so
-// its layer is verified by DiffID. If precise is set, Digest is checked too. That costs time, but shows whether the
+// its layer is verified by DiffID. If checkDigest is set, Digest is checked too. That costs time, but shows whether the
 // server or the image is at fault.
-func (l Layer) source(arrived *counter, precise bool) unpack.Source {
+func (l Layer) source(arrived *counter, checkDigest bool) unpack.Source {
 	s := unpack.Source{Copy: func(ctx context.Context, to io.Writer) error {
 		return l.Copy(ctx, io.MultiWriter(to, arrived))
 	}}
 	if l.Blob == "" {
 		s.DiffID = l.DiffID
 	}
-	if l.Blob != "" || precise && strings.HasPrefix(l.Digest, "sha256:") {
+	if l.Blob != "" || checkDigest && strings.HasPrefix(l.Digest, "sha256:") {
 		s.Digest = l.Digest
 	}
 	return s

@@ -18,12 +18,12 @@ const maxOverflows = 4
 // starts again once the space is available.
 var errMustWait = errors.New("the download has to wait for disk space")
 
-// transfer is a function that downloads an image. It calls expect whenever it learns that the image needs more disk
-// space. total is the number of bytes that the image needs, and written is how many of them are already on the disk.
-type transfer func(ctx context.Context, expect func(total, written int64)) error
+// downloadFunc downloads an image. It calls needSpace whenever it learns that the image needs more disk space. total is
+// the number of bytes that the image needs, and written is how many of them are already on the disk.
+type downloadFunc func(ctx context.Context, needSpace func(total, written int64)) error
 
-// fixed returns a constant estimate for the `lacking` parameter of space.run. Use it if a failed download leaves no
-// layers behind, so that every try needs the same disk space.
+// fixed returns a constant estimate for space.run. Use it if a failed download leaves no layers behind, so that every
+// try needs the same disk space.
 func fixed(bytes int64) func() int64 { return func() int64 { return bytes } }
 
 // space reserves disk space for image downloads and runs them. Its methods are safe for concurrent use.
@@ -31,11 +31,11 @@ type space struct {
 	disk *disk.Manager
 }
 
-// run reserves disk space for an image, and then calls do() to download the image. lacking() estimates how many more
-// bytes the image needs. The estimate can be too low, because a registry does not report unpacked sizes. So if the disk
-// fills up, run adjusts the reservation and downloads again. It returns disk.ErrNoSpace if the image does not fit.
-func (d space) run(ctx context.Context, q Order, lacking func() int64, do transfer) error {
-	bytes := lacking()
+// run reserves disk space for an image, and then calls do to download the image. estimate returns how many more bytes
+// the image needs. The estimate can be too low, because a registry does not report unpacked sizes. So if the disk fills
+// up, run adjusts the reservation and downloads again. It returns disk.ErrNoSpace if the image does not fit.
+func (d space) run(ctx context.Context, q Order, estimate func() int64, do downloadFunc) error {
+	bytes := estimate()
 	request := disk.Request{Kind: disk.Download, Owner: q.Owner, Task: q.Task, LastResort: q.LastResort}
 	request.Need.Bytes = bytes
 	for overflows := 0; overflows < maxOverflows; {
@@ -51,13 +51,13 @@ func (d space) run(ctx context.Context, q Order, lacking func() int64, do transf
 			return err
 		}
 		switch {
-		case lacking() < bytes:
+		case estimate() < bytes:
 			// Some layers were completed and stay on the disk, so the next try needs less space.
-			bytes = lacking()
+			bytes = estimate()
 			request.Need = disk.Amount{Bytes: bytes}
 		case !request.Overflowed || overflow.Shared:
-			// This is the download's first overflow, or other downloads ran at the same time. Unused images or those
-			// downloads may have filled the disk, so request.Need is not necessarily too low. Try again without raising
+			// The disk has filled up for the first time, or while other downloads were running. Unused images or the
+			// other downloads may be the cause, so request.Need is not necessarily too low. Try again without raising
 			// it.
 		case overflow.Resource == disk.Inodes:
 			request.Need.Inodes = available.Inodes*3/2 + 1
@@ -72,7 +72,7 @@ func (d space) run(ctx context.Context, q Order, lacking func() int64, do transf
 
 // try reserves disk space and runs the download function do once. available is the largest reservation that would have
 // been possible. If do reports that the image is larger than expected, try raises request.Need.
-func (d space) try(ctx context.Context, request *disk.Request, do transfer) (available disk.Amount, err error) {
+func (d space) try(ctx context.Context, request *disk.Request, do downloadFunc) (available disk.Amount, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	request.Revoke = cancel

@@ -21,15 +21,16 @@ import (
 )
 
 const (
-	// The layers of an image are unpacked in parallel, normally one per CPU core. These constants are the lower and the
-	// upper bound for the number of parallel workers. Unpacking one layer needs up to 25 MiB of memory.
-	leastLayersAtOnce, mostLayersAtOnce = 3, 8
+	// minWorkers and maxWorkers bound how many layers of an image are unpacked in parallel. Within these bounds, there
+	// is one worker per CPU core. Each worker needs up to 25 MiB of memory.
+	minWorkers, maxWorkers = 3, 8
 	// smallLayer is the compressed size in bytes up to which a layer's download time is mostly network latency. If all
-	// missing layers are that small, mostLayersAtOnce of them are downloaded at once.
+	// missing layers are that small, maxWorkers of them are downloaded at once.
 	smallLayer = 1 << 20
-	// maxBorrowed limits the total length, in bytes, of the paths of the layers that an image borrows from Docker
-	// instead of downloading them. The paths go into mount options, which must fit into one memory page.
-	maxBorrowed = 2000
+	// maxBasePathBytes limits the total length of the paths of the base layers that an image reuses from Docker. The
+	// paths go into mount options, which must fit into one memory page. If they are longer, the image reuses none of
+	// Docker's layers.
+	maxBasePathBytes = 2000
 )
 
 // unpacker downloads the layers that the node's unpackstore.Store lacks. Its methods are safe for concurrent use.
@@ -37,33 +38,32 @@ type unpacker struct {
 	limits
 	store  *unpackstore.Store
 	damage *damage.Detector
-	// arriving tracks how many bytes have been received of each layer that is being downloaded. Each key is the name
-	// field of a claim, and each value has the type *counter.
-	arriving sync.Map
+	// received maps the lockName of each layer that is being downloaded to a *counter of the bytes received so far.
+	received sync.Map
 }
 
-// claim stands for a layer that an image needs and the node lacks. Each owner has a lock for such a layer, and the
-// goroutine that holds the lock downloads the layer.
-type claim struct {
+// missingLayer is a layer that an image needs and the node lacks. The goroutine that downloads the layer holds a lock,
+// so that the owner's other downloads do not fetch it too. Different owners use different locks.
+type missingLayer struct {
 	Layer
-	name    string
-	release func()
-	done    atomic.Bool
-	// precise means that the digest of the compressed layer is checked too. See Layer.source.
-	precise bool
+	lockName string
+	release  func()
+	done     atomic.Bool
+	// checkDigest makes the download also verify the digest of the compressed layer. See Layer.source.
+	checkDigest bool
 }
 
 // fetch downloads the missing layers of an image, and adds the image to the store. It returns the image and the number
-// of downloaded bytes. base holds those of the image's lowest layers that Docker has unpacked already. If precise is
-// set, the digests of the compressed layers are checked too (see Layer.source).
-func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin, precise bool) (
+// of downloaded bytes. If Docker has already unpacked the image's lowest layers, base lists them. If checkDigest is
+// set, the digests of the compressed layers are verified too (see Layer.source).
+func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin, checkDigest bool) (
 	_ runtime.StoredImage, fetched int64, _ error) {
 	began := time.Now()
 	record, err := recordOf(o, r)
 	if err != nil {
 		return runtime.StoredImage{}, 0, err
 	}
-	if len(base.Layers) > 0 && len(base.Layers)*len(base.Layers[0].Dir) <= maxBorrowed {
+	if len(base.Layers) > 0 && len(base.Layers)*len(base.Layers[0].Dir) <= maxBasePathBytes {
 		record.Base = base.ID
 		copy(record.Layers, base.Layers)
 		r.Layers = r.Layers[len(base.Layers):]
@@ -74,27 +74,28 @@ func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base 
 	// Every download locks its layers in the same sorted order, so that two downloads cannot deadlock.
 	byContent := func(a, b Layer) int { return cmp.Compare(a.Content, b.Content) }
 	layers := slices.SortedFunc(slices.Values(r.Layers), byContent)
-	var lacking, own []*claim
+	var missing, toDownload []*missingLayer
 	for _, l := range slices.CompactFunc(layers, func(a, b Layer) bool { return a.Content == b.Content }) {
 		if !draft.Take(l.Wanted) {
-			lacking = append(lacking, &claim{Layer: l, name: "layer " + o.Owner + " " + l.Content, precise: precise})
+			missing = append(missing, &missingLayer{Layer: l, lockName: "layer " + o.Owner + " " + l.Content,
+				checkDigest: checkDigest})
 		}
 	}
-	job.meter.Store(new(func() (done, total int64) { return u.progress(lacking) }))
-	for _, c := range lacking {
-		c.release, err = u.locks.take(ctx, c.name, job)
+	job.meter.Store(new(func() (done, total int64) { return u.progress(missing) }))
+	for _, m := range missing {
+		m.release, err = u.locks.take(ctx, m.lockName, job)
 		if err != nil {
 			return runtime.StoredImage{}, 0, err
 		}
-		defer c.release()
-		if draft.Take(c.Wanted) {
-			c.finish()
+		defer m.release()
+		if draft.Take(m.Wanted) {
+			m.finish()
 			continue
 		}
-		own = append(own, c)
-		fetched += c.Bytes
+		toDownload = append(toDownload, m)
+		fetched += m.Bytes
 	}
-	if err := u.download(ctx, o, job, draft, own, r.MaxUnpacked); err != nil {
+	if err := u.download(ctx, o, job, draft, toDownload, r.MaxUnpacked); err != nil {
 		return runtime.StoredImage{}, 0, err
 	}
 	image, err := draft.Commit(ctx, record)
@@ -104,30 +105,31 @@ func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base 
 	return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, fetched, err
 }
 
-func (c *claim) finish() {
-	c.done.Store(true)
-	c.release()
+func (m *missingLayer) finish() {
+	m.done.Store(true)
+	m.release()
 }
 
 // progress returns how many bytes of the given layers have been downloaded, and the layers' total size. A layer counts
 // even if it is being downloaded for another image.
-func (u *unpacker) progress(claims []*claim) (done, total int64) {
-	for _, c := range claims {
-		if bytes, ok := u.arriving.Load(c.name); ok {
-			done += min(c.Bytes, bytes.(*counter).Load())
-		} else if c.done.Load() {
-			done += c.Bytes
+func (u *unpacker) progress(missing []*missingLayer) (done, total int64) {
+	for _, m := range missing {
+		if bytes, ok := u.received.Load(m.lockName); ok {
+			done += min(m.Bytes, bytes.(*counter).Load())
+		} else if m.done.Load() {
+			done += m.Bytes
 		}
-		total += c.Bytes
+		total += m.Bytes
 	}
 	return done, total
 }
 
-// download fetches and unpacks the given layers, which may take limit bytes on the disk. It first waits for a turn and
-// for disk space. The largest layers start first, because they take the longest.
-func (u *unpacker) download(ctx context.Context, o Order, job *Job, draft *unpackstore.Draft, claims []*claim,
+// download fetches and unpacks the given layers, which together may take up to limit bytes on the disk. It first waits
+// until the limit on concurrent downloads lets it run, and until disk space is reserved. The largest layers start
+// first, because they take the longest.
+func (u *unpacker) download(ctx context.Context, o Order, job *Job, draft *unpackstore.Draft, missing []*missingLayer,
 	limit int64) error {
-	if len(claims) == 0 {
+	if len(missing) == 0 {
 		return nil
 	}
 	end, err := u.turns.take(ctx, o.Owner, job)
@@ -135,41 +137,42 @@ func (u *unpacker) download(ctx context.Context, o Order, job *Job, draft *unpac
 		return err
 	}
 	defer end()
-	slices.SortFunc(claims, func(a, b *claim) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	slices.SortFunc(missing, func(a, b *missingLayer) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	need := func() (bytes int64) {
-		for _, c := range claims {
-			if !c.done.Load() {
-				bytes += c.Unpacked
+		for _, m := range missing {
+			if !m.done.Load() {
+				bytes += m.Unpacked
 			}
 		}
 		return bytes
 	}
 	return u.space.run(ctx, o, need, func(ctx context.Context, _ func(int64, int64)) error {
 		defer cores.UseAll()()
-		workers := min(max(goruntime.GOMAXPROCS(0), leastLayersAtOnce), mostLayersAtOnce)
-		if claims[0].Bytes <= smallLayer {
-			workers = mostLayersAtOnce
+		workers := min(max(goruntime.GOMAXPROCS(0), minWorkers), maxWorkers)
+		if missing[0].Bytes <= smallLayer {
+			workers = maxWorkers
 		}
 		layers, ctx := errgroup.WithContext(ctx)
 		layers.SetLimit(workers)
 		budget := &unpack.Budget{Bytes: limit}
-		for _, c := range claims {
-			layers.Go(func() error { return u.unpack(ctx, draft, c, budget) })
+		for _, m := range missing {
+			layers.Go(func() error { return u.unpack(ctx, draft, m, budget) })
 		}
 		return layers.Wait()
 	})
 }
 
-func (u *unpacker) unpack(ctx context.Context, draft *unpackstore.Draft, c *claim, budget *unpack.Budget) error {
-	if ctx.Err() != nil || c.done.Load() {
+func (u *unpacker) unpack(ctx context.Context, draft *unpackstore.Draft, m *missingLayer,
+	budget *unpack.Budget) error {
+	if ctx.Err() != nil || m.done.Load() {
 		return context.Cause(ctx)
 	}
 	bytes := new(counter)
-	u.arriving.Store(c.name, bytes)
-	defer u.arriving.CompareAndDelete(c.name, bytes)
-	err := draft.Unpack(ctx, c.Wanted, c.source(bytes, c.precise), budget)
+	u.received.Store(m.lockName, bytes)
+	defer u.received.CompareAndDelete(m.lockName, bytes)
+	err := draft.Unpack(ctx, m.Wanted, m.source(bytes, m.checkDigest), budget)
 	if err == nil {
-		c.finish()
+		m.finish()
 	}
 	return err
 }
