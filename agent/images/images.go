@@ -62,8 +62,8 @@ type Request struct {
 	Owner string // Owner is the owner of the task.
 	Auth  *task.RegistryAuth
 	Pull  task.PullPolicy
-	// Shape holds the settings of the task's container. Depending on them, the container is started either by Docker
-	// Engine or directly by the agent. Only in the first case does the engine need to have the image.
+	// Shape holds the settings of the task's container. They decide whether Docker Engine or the agent itself starts
+	// the container. The image must be in the engine only if the engine starts the container.
 	Shape task.Shape
 	// Key identifies an image in the cluster's object store, and is empty for any other image. If Key is set, Ref has
 	// the form name@digest, as task.Spec.PinnedImage returns it.
@@ -71,10 +71,10 @@ type Request struct {
 	// Task is the task that needs the image. It is empty if a user has asked to download the image ahead of any task (a
 	// prewarm request).
 	Task task.ID
-	// Again is true if this is not the task's first attempt. Ensure then also checks whether the image's registry or
-	// object store is reachable, and sets runtime.Image.Offline if it is not. An earlier attempt may have failed on
-	// another node because of the same outage. Offline keeps the leader from blaming that node when this one succeeds
-	// with a cached image.
+	// Again is true if this is not the task's first attempt. If the node already has the image, Ensure then checks
+	// whether the image's registry or object store is reachable, and sets runtime.Image.Offline if it is not. The
+	// outage may be why an earlier attempt failed on another node. Without Offline, the leader would see this node
+	// succeed and blame the other node.
 	Again bool
 	// Patient is true if several attempts of the task have already ended. Ensure then waits longer for a source that
 	// sends no data, because the source may just be slow.
@@ -84,14 +84,16 @@ type Request struct {
 	// while it is unknown, for example while the download is queued or waits for disk space.
 	Progress func(done, total int64)
 
-	// returned is true if this node has refused the task before, because of too little disk space or a damaged image.
-	// Since the task has been sent here again, the agent assumes that no other node can take it.
-	returned bool
+	// refusedBefore is true if this node has already refused the task, because of too little disk space or a damaged
+	// image. Since the task has been sent here again, the agent assumes that no other node can take it.
+	refusedBefore bool
 }
 
-// waiter returns how the request waits for calls that it shares with other requests.
+// waiter returns the settings with which the request waits for a download or a permission check. Several requests can
+// share either of these.
 func (q Request) waiter() fetch.Waiter {
-	// An outage must not use up the pull timeout of a batch's item, however short that is.
+	// An outage must not use up the pull timeout of a batch's item, however short that timeout is. So if the timeout
+	// passes while the image's source is down, BlamesSource reports the outage instead.
 	w := fetch.Waiter{Progress: q.Progress, Patience: fetch.Brief, BlamesSource: q.Task.IsItem()}
 	if q.Task == "" {
 		w.Patience = fetch.Unlimited
@@ -101,11 +103,11 @@ func (q Request) waiter() fetch.Waiter {
 	return w
 }
 
-// order returns the Order for the image with the given cache.Query.Name.
+// order returns the fetch.Order that downloads the image. name is repository@digest, or the key of a stored image.
 func (q Request) order(ctx context.Context, direct Direct, name string) (fetch.Order, error) {
 	unpacked, err := direct.RunsUnpacked(ctx, q.Shape)
 	query := cache.Query{Name: name, Ref: q.Ref, Owner: q.Owner, Unpacked: unpacked}
-	return fetch.Order{Query: query, Waiter: q.waiter(), Task: q.Task, LastResort: q.returned}, err
+	return fetch.Order{Query: query, Waiter: q.waiter(), Task: q.Task, LastResort: q.refusedBefore}, err
 }
 
 // Images provides the images for a node's tasks. It is safe for concurrent use. Concurrent calls of Ensure may share
@@ -118,9 +120,9 @@ type Images struct {
 	damage    *damage.Detector
 	remote    *remoteImages
 	stored    *storedImages
-	// turnedAway remembers the tasks that this node has refused because of too little disk space or a damaged image.
+	// refusedTasks remembers the tasks that this node has refused because of too little disk space or a damaged image.
 	// Ensure uses it to recognize a task that is sent here again.
-	turnedAway *lru.Cache[task.ID, struct{}]
+	refusedTasks *lru.Cache[task.ID, struct{}]
 }
 
 // New returns an Images with the images that are listed in Config.Dir.
@@ -130,7 +132,7 @@ func New(cfg Config) *Images {
 	if cfg.Dir != "" {
 		checksums = filepath.Join(cfg.Dir, "image-layers.json")
 	}
-	i := &Images{cfg: cfg, damage: damage.Open(checksums, cfg.Log), turnedAway: newLRU[task.ID, struct{}]()}
+	i := &Images{cfg: cfg, damage: damage.Open(checksums, cfg.Log), refusedTasks: newLRU[task.ID, struct{}]()}
 	unpacked := cfg.Direct.Layers()
 	i.catalog = cache.Open(cache.Config{Engine: cfg.Store, Unpacked: unpacked, Damage: i.damage,
 		Repository: cfg.Repository, Dir: cfg.Dir, Log: cfg.Log})
@@ -151,26 +153,26 @@ func newLRU[K comparable, V any]() *lru.Cache[K, V] {
 // checks that the node still has the image, so if an image is removed before it runs, another call pulls it again.
 //
 // Cancelling ctx does not stop a download that has begun. The download continues until ctx's deadline, so that a later
-// call for the same image need not start over. It also continues if Ensure gives up on a source that is down, which
-// Ensure does within seconds (see package outage). The failure then has the blame task.BlameSource.
+// call for the same image need not start over. If the image's registry or object store is down, Ensure fails within
+// seconds with task.BlameSource (see package outage). The download continues in that case too.
 //
 // An error is usually a *runtime.Failure (image_not_found, image_denied, image_unavailable, image_invalid, or
 // pull_timed_out at ctx's deadline) whose reason names the image, the registry and what to do. Any other error comes
 // from a cancelled ctx or from the node, for example from its engine.
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
-	q.returned = q.Task != "" && i.turnedAway.Contains(q.Task)
+	q.refusedBefore = q.Task != "" && i.refusedTasks.Contains(q.Task)
 	image, err := i.find(ctx, q)
 	// This task may have joined a download that another task started. When disk space is low, that download can fail
-	// with ErrTryElsewhere, which sends its tasks to other nodes. But if this node has refused the task before
-	// (q.returned), probably no other node can take it. Such a task tries again here.
-	for q.returned && errors.Is(err, disk.ErrTryElsewhere) {
+	// with ErrTryElsewhere, which sends its tasks to other nodes. A task that this node has refused before probably has
+	// no other node to go to, so it tries again here.
+	for q.refusedBefore && errors.Is(err, disk.ErrTryElsewhere) {
 		image, err = i.find(ctx, q)
 	}
-	if names := i.damaged(ctx, image, err); len(names) > 0 {
+	if names := i.damagedImages(ctx, image, err); len(names) > 0 {
 		image, err = i.repair(ctx, q, image, names)
 	}
 	if errors.Is(err, disk.ErrNoSpace) || errors.Is(err, ErrDamaged) {
-		i.turnedAway.Add(q.Task, struct{}{})
+		i.refusedTasks.Add(q.Task, struct{}{})
 	}
 	return image, err
 }

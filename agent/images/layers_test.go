@@ -58,10 +58,11 @@ func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	return digest
 }
 
-// behind starts a proxy in front of the test registry and returns the proxy's address. If a request is for a layer
-// larger than 1 MiB, the proxy calls the function serve with the layer's content, and serve writes the response. The
-// registry answers all other requests.
-func (b *bench) behind(t *testing.T, serve func(w http.ResponseWriter, req *http.Request, base []byte)) string {
+// proxyLargeLayers starts a proxy in front of the test registry and returns the proxy's address. For a layer larger
+// than 1 MiB, the proxy passes the layer's content to serve, which writes the response. The registry answers all other
+// requests.
+func (b *bench) proxyLargeLayers(t *testing.T,
+	serve func(w http.ResponseWriter, req *http.Request, base []byte)) string {
 	return serving(t, func(w http.ResponseWriter, req *http.Request) {
 		whole, got := req.Clone(req.Context()), httptest.NewRecorder()
 		whole.Header.Del("Range")
@@ -84,7 +85,7 @@ func TestImagesAtOnceShareTheDownloadOfTheirBaseAndSeeItsProgress(t *testing.T) 
 	var downloads atomic.Int32
 	var halfway, tasks sync.WaitGroup
 	halfway.Add(4)
-	host := b.behind(t, func(w http.ResponseWriter, _ *http.Request, base []byte) {
+	host := b.proxyLargeLayers(t, func(w http.ResponseWriter, _ *http.Request, base []byte) {
 		downloads.Add(1)
 		w.Write(base[:2<<20])
 		halfway.Wait()
@@ -129,11 +130,13 @@ func TestAManifestGivesNoLayerOfAnotherOwnerAndDoesNotShowIt(t *testing.T) {
 
 func checkThatLayersArePrivate(t *testing.T, b *bench) {
 	digest := b.pushOnBase(t, "private", "top")
-	copied := b.behind(t, func(w http.ResponseWriter, _ *http.Request, base []byte) { w.Write(make([]byte, len(base))) }) + "/private:1"
+	copied := b.proxyLargeLayers(t,
+		func(w http.ResponseWriter, _ *http.Request, base []byte) { w.Write(make([]byte, len(base))) }) + "/private:1"
 	_, before := b.ensure(t, "bob", copied, nil)
 	b.mustEnsure(t, "alice", b.host+"/private:1", nil, digest)
 	b.mustEnsure(t, "alice", copied, nil, digest)
-	// Other credentials keep the node from repeating its first refusal.
+	// Bob passes credentials this time. With the same credentials as before, he would get the cached error of his first
+	// download.
 	_, after := b.ensure(t, "bob", copied, bob)
 	if wantFailure(t, after, task.ImageInvalid, "corrupt"); fmt.Sprint(before) != fmt.Sprint(after) {
 		t.Errorf("got %v without the layer on the node, and %v with it", before, after)
@@ -144,7 +147,7 @@ func TestABrokenDownloadContinues(t *testing.T) {
 	for _, ranges := range []bool{true, false} {
 		b := directBench(t)
 		var tries atomic.Int32
-		host := b.behind(t, func(w http.ResponseWriter, req *http.Request, base []byte) {
+		host := b.proxyLargeLayers(t, func(w http.ResponseWriter, req *http.Request, base []byte) {
 			var from int
 			if _, err := fmt.Sscanf(req.Header.Get("Range"), "bytes=%d-", &from); err == nil && ranges {
 				w.WriteHeader(http.StatusPartialContent)
@@ -172,7 +175,7 @@ func TestARedirectGetsNoLoginAndRevealsNothing(t *testing.T) {
 			w.Write(*content.Load())
 		}
 	})
-	ref := b.behind(t, func(w http.ResponseWriter, req *http.Request, base []byte) {
+	ref := b.proxyLargeLayers(t, func(w http.ResponseWriter, req *http.Request, base []byte) {
 		content.Store(&base)
 		http.Redirect(w, req, "http://"+bucket+"/signed", http.StatusTemporaryRedirect)
 	}) + "/app:1"
@@ -181,7 +184,8 @@ func TestARedirectGetsNoLoginAndRevealsNothing(t *testing.T) {
 		t.Errorf("got %v, want nothing about that server", err)
 	}
 	works.Store(true)
-	// A task would be handed back until the download's next try. A request without a task waits for it.
+	// The download pauses before it retries. A request for a task would fail during the pause, so this request has no
+	// task, which makes it wait for the retry.
 	if got, err := b.Ensure(t.Context(), Request{Ref: ref, Owner: "alice", Auth: alice}); err != nil || got.Digest != digest {
 		t.Errorf("got %+v, %v, want the image", got, err)
 	}
@@ -227,7 +231,7 @@ func TestOwnersDoNotWaitForEachOtherAndKeepOneCopy(t *testing.T) {
 func checkThatOwnersDoNotWait(t *testing.T, b *bench) {
 	digest, held, release := b.pushOnBase(t, "app", "top"), make(chan struct{}), make(chan struct{})
 	var downloads atomic.Int32
-	ref := b.behind(t, func(w http.ResponseWriter, _ *http.Request, base []byte) {
+	ref := b.proxyLargeLayers(t, func(w http.ResponseWriter, _ *http.Request, base []byte) {
 		if downloads.Add(1) == 1 {
 			close(held)
 			<-release

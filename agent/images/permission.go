@@ -20,38 +20,39 @@ const (
 	Fresh = time.Minute
 	// Stale is how long a registry's last permission to use an image stays valid while the registry is unreachable.
 	Stale = time.Hour
-	// staleStep is how long the agent waits before it asks an unreachable registry about an image again. Until then,
-	// the agent relies on the registry's last response.
-	staleStep = 15 * time.Second
+	// unreachablePause is how long the agent waits before it asks an unreachable registry about an image again. Until
+	// then, the agent relies on the registry's last response.
+	unreachablePause = 15 * time.Second
 
-	// confirmWithin is the timeout for checking whether a registry or the control nodes are reachable. confirmedFor is
+	// probeTimeout is the timeout for checking whether a registry or the control nodes are reachable. reachableFor is
 	// how long a registry counts as reachable after it has responded.
-	confirmWithin, confirmedFor = 2 * time.Second, 250 * time.Millisecond
+	probeTimeout, reachableFor = 2 * time.Second, 250 * time.Millisecond
 
-	// After more than freeRefusals refusals of an image in quick succession, the agent repeats the refusal for
-	// refusedFor without asking the registry. A person who pushes a missing image and tries again thus succeeds at
-	// once, while a batch does not flood the registry.
-	freeRefusals, refusedFor = 8, 20 * time.Second
+	// A registry's refusal of an image is cached for refusalTTL, but only after more than uncachedRefusals refusals in
+	// quick succession. So a person who pushes a missing image and tries again succeeds at once, while a batch does not
+	// flood the registry.
+	uncachedRefusals, refusalTTL = 8, 20 * time.Second
 )
 
-// permissionKey identifies what a registry is asked: whether a caller (see registries.caller) may pull an image. ref is
-// the full reference, including the registry.
+// permissionKey identifies a permission to pull an image. ref is the full reference, including the registry. caller is
+// a hash of the task's owner and registry credentials.
 type permissionKey struct{ ref, caller string }
 
 // permission is a registry's last response for a permissionKey.
 type permission struct {
 	// digest is the digest to which the reference pointed. It is empty if the registry has refused.
 	digest string
-	// counted is true if the registry may have counted the request as a pull.
-	counted bool
-	// refusal is the registry's refusal, or nil. refusals counts how many have come in quick succession.
+	// countedAsPull is true if the request may have counted against the registry's rate limit for pulls.
+	countedAsPull bool
+	// refusal is the registry's refusal, or nil. refusals is the number of consecutive refusals, each less than
+	// 2*refusalTTL after the previous one.
 	refusal  error
 	refusals int
-	// checked is the time of the response. Before until, the registry is not asked again.
-	checked, until time.Time
+	// The registry is not asked again until the response expires.
+	respondedAt, expires time.Time
 }
 
-// permissions asks registries whether a caller may pull an image, and remembers their responses. Its methods are safe
+// permissions asks registries whether a caller may pull an image, and caches their responses. Its methods are safe
 // for concurrent use.
 type permissions struct {
 	cfg        Config
@@ -64,8 +65,8 @@ type permissions struct {
 // checkKey identifies a request to a registry that several tasks can share.
 type checkKey struct {
 	permissionKey
-	// alone is unique for a request that must not be shared.
-	alone *Request
+	// unshared is normally nil. Setting it makes the key unique, so that no other task shares the request.
+	unshared *Request
 }
 
 func (p *permissions) keyOf(ref reference, q Request) permissionKey {
@@ -75,62 +76,63 @@ func (p *permissions) keyOf(ref reference, q Request) permissionKey {
 // isFresh reports whether permit would succeed without asking the registry.
 func (p *permissions) isFresh(ref reference, q Request) bool {
 	last, _ := p.known.Get(p.keyOf(ref, q))
-	return last.refusal == nil && time.Now().Before(last.until)
+	return last.refusal == nil && time.Now().Before(last.expires)
 }
 
-// forget makes the next call of permit ask the registry. If onlyFree is set, forget does nothing if the registry may
-// count that request as a pull, which could use up its rate limit.
-func (p *permissions) forget(ref reference, q Request, onlyFree bool) {
+// forget drops the cached response, so that the next call of permit asks the registry. If keepIfCounted is set, a
+// response that may have counted as a pull is kept, because asking again could use up the registry's rate limit.
+func (p *permissions) forget(ref reference, q Request, keepIfCounted bool) {
 	key := p.keyOf(ref, q)
-	if last, _ := p.known.Peek(key); !onlyFree || !last.counted {
+	if last, _ := p.known.Peek(key); !keepIfCounted || !last.countedAsPull {
 		p.known.Remove(key)
 	}
 }
 
-// permit returns the digest of the image that a task may run. The task's pull policy decides whether a remembered
-// response is enough. Tasks that need the same response at the same time ask the registry only once.
+// permit returns the digest of the image that a task may run. The task's pull policy decides whether a cached response
+// is enough. Tasks that need the same response at the same time ask the registry only once.
 func (p *permissions) permit(ctx context.Context, ref reference, q Request) (digest string, _ error) {
 	key := checkKey{permissionKey: p.keyOf(ref, q)}
 	last, _ := p.known.Get(key.permissionKey)
 	always := q.Pull == task.PullAlways
-	if time.Now().Before(last.until) && (!always || last.refusal != nil) {
+	if time.Now().Before(last.expires) && (!always || last.refusal != nil) {
 		return last.digest, last.refusal
 	}
 	if always {
-		// A request that is in flight may have begun before the newest image was pushed.
-		key.alone = &q
+		// Do not join a request that is in flight, because it may have begun before the newest image was pushed.
+		key.unshared = &q
 	}
 
 	// A task need not wait for retries if it can fall back on the last permission during an outage.
-	bridged := !always && p.canBridge(ref, last)
+	hasFallback := !always && p.canFallBack(ref, last)
 	waiter := q.waiter()
 	waiter.Progress = nil
-	if bridged {
+	if hasFallback {
 		waiter.Patience = fetch.Brief
 	}
 	digest, err := p.checks.Do(ctx, key, waiter, func(ctx context.Context, _ *fetch.Job) (string, error) {
-		if newer, _ := p.known.Get(key.permissionKey); !always && time.Now().Before(newer.until) {
+		if newer, _ := p.known.Get(key.permissionKey); !always && time.Now().Before(newer.expires) {
 			return newer.digest, newer.refusal // Another check has just ended.
 		}
-		return p.check(ctx, ref, q, !bridged)
+		return p.check(ctx, ref, q, !hasFallback)
 	})
-	if !bridged || outcome(err) != task.ImageUnavailable {
+	if !hasFallback || outcome(err) != task.ImageUnavailable {
 		return digest, err
 	}
-	if newer, _ := p.known.Get(key.permissionKey); newer.checked.Equal(last.checked) && !newer.until.After(last.until) {
+	if newer, _ := p.known.Get(key.permissionKey); newer.respondedAt.Equal(last.respondedAt) &&
+		!newer.expires.After(last.expires) {
 		p.cfg.Log.Warn("registry can't be reached, using its last response", "image", ref.asked,
-			"registry", ref.registry, "age", time.Since(last.checked).Round(time.Second), "err", err)
+			"registry", ref.registry, "age", time.Since(last.respondedAt).Round(time.Second), "err", err)
 		p.cfg.Metrics.IncrCounter([]string{"images", "stale"}, 1)
-		last.until = time.Now().Add(staleStep)
+		last.expires = time.Now().Add(unreachablePause)
 		p.known.Add(key.permissionKey, last)
 	}
 	return last.digest, nil
 }
 
-// canBridge reports whether a permission may be used while the registry is unreachable. It must be younger than Stale,
-// and its image must be on the node.
-func (p *permissions) canBridge(ref reference, last permission) bool {
-	if last.digest == "" || time.Since(last.checked) >= Stale {
+// canFallBack reports whether the last permission may be used while the registry is unreachable. The permission must be
+// younger than Stale, and its image must be on the node.
+func (p *permissions) canFallBack(ref reference, last permission) bool {
+	if last.digest == "" || time.Since(last.respondedAt) >= Stale {
 		return false
 	}
 	return p.catalog.Has(func(repository, digest string) bool {
@@ -138,7 +140,7 @@ func (p *permissions) canBridge(ref reference, last permission) bool {
 	})
 }
 
-// check asks the registry for the digest of a reference, and remembers the response. If retry is set, a failed request
+// check asks the registry for the digest of a reference, and caches the response. If retry is set, a failed request
 // is retried for a few seconds.
 func (p *permissions) check(ctx context.Context, ref reference, q Request, retry bool) (digest string, _ error) {
 	began := time.Now()
@@ -146,7 +148,8 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 	p.cfg.Metrics.MeasureSince([]string{"images", "check_ms"}, began)
 	key, now := p.keyOf(ref, q), time.Now()
 	if err == nil {
-		granted := permission{digest: resolved.Digest, counted: resolved.Counted, checked: now, until: now.Add(Fresh)}
+		granted := permission{digest: resolved.Digest, countedAsPull: resolved.Counted, respondedAt: now,
+			expires: now.Add(Fresh)}
 		p.known.Add(key, granted)
 		return resolved.Digest, nil
 	}
@@ -154,23 +157,23 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 	if refused := outcome(err); refused == "" || refused == task.ImageUnavailable {
 		return "", err
 	}
-	next := permission{refusal: err, refusals: 1, checked: now}
-	if last, _ := p.known.Get(key); now.Sub(last.checked) < 2*refusedFor {
+	next := permission{refusal: err, refusals: 1, respondedAt: now}
+	if last, _ := p.known.Get(key); now.Sub(last.respondedAt) < 2*refusalTTL {
 		next.refusals += last.refusals
 	}
-	if next.refusals > freeRefusals {
-		next.until = now.Add(refusedFor)
+	if next.refusals > uncachedRefusals {
+		next.expires = now.Add(refusalTTL)
 	}
 	if errors.Is(err, errEngineLogin) {
-		next.until = now.Add(Fresh)
+		next.expires = now.Add(Fresh)
 	}
 	p.known.Add(key, next)
 	return "", err
 }
 
-// errEngineLogin means that a registry has refused the credentials in a request that the engine made. The agent
-// remembers this refusal for Fresh, because the engine, unlike package registry, would repeat the failed login for each
-// request.
+// errEngineLogin means that a registry has refused the credentials in a request that the engine made. The agent caches
+// this refusal at once, for the duration Fresh. Unlike package registry, the engine does not remember a failed login,
+// and would repeat it for each request.
 var errEngineLogin = errors.New("the engine's login has failed")
 
 func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (registry.Resolved, error) {
@@ -195,11 +198,12 @@ func (p *permissions) resolve(ctx context.Context, ref reference, q Request, ret
 func (p *permissions) responds(ctx context.Context, ref reference, q Request) bool {
 	key := p.keyOf(ref, q)
 	last, _ := p.known.Peek(key)
-	// permit has just tried to renew a response that is older than Fresh, so that try must have failed.
-	if age := time.Since(last.checked); age < confirmedFor || age > Fresh {
-		return age < confirmedFor
+	// Two cases need no request. A very recent response shows that the registry is reachable. A response older than
+	// Fresh shows that it is not, because permit has just tried to renew that response.
+	if age := time.Since(last.respondedAt); age < reachableFor || age > Fresh {
+		return age < reachableFor
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	check := func(ctx context.Context, _ *fetch.Job) (string, error) { return p.check(ctx, ref, q, false) }
 	_, err := p.checks.Do(ctx, checkKey{permissionKey: key}, fetch.Waiter{}, check)

@@ -22,31 +22,31 @@ import (
 const (
 	// maxUnpacked limits the total unpacked size of the layers of one download, in bytes.
 	maxUnpacked = 64 << 30
-	// leastGrowth is the factor by which a layer is expected to grow when it is unpacked. It is an estimate, because a
+	// unpackedRatio estimates a layer's unpacked size divided by its compressed size. An estimate is needed because a
 	// registry does not report unpacked sizes.
-	leastGrowth = 2
-	// unusableFor is how long the agent remembers that the image with a digest can't be run. If a new push can repair
-	// the registry's copy, or the registry has refused the download, the agent remembers that only for refusedFor.
-	unusableFor = time.Hour
+	unpackedRatio = 2
+	// unusableTTL is how long the agent caches the error of an invalid image. The shorter refusalTTL applies if the
+	// registry has refused the download, or if pushing the image again can repair it.
+	unusableTTL = time.Hour
 )
 
-// puller downloads images from registries. It remembers the images that turned out to be unusable, because the registry
-// would count each further try as a pull. Its methods are safe for concurrent use.
+// puller downloads images from registries. It caches the errors of unusable images, because each further download would
+// count against the registry's rate limit. Its methods are safe for concurrent use.
 type puller struct {
 	cfg        Config
 	registries *registries
 	fetcher    *fetch.Fetcher
-	unusable   *lru.Cache[unusableKey, refusal]
+	unusable   *lru.Cache[unusableKey, cachedError]
 }
 
-// unusableKey identifies a download. It includes the engine's version if the engine gets the image, because a newer
-// engine may accept it.
+// unusableKey identifies a failed download. If the image is meant for Docker Engine, the key includes the engine's
+// version, because a newer engine may accept the image.
 type unusableKey struct{ name, caller, engine string }
 
-// refusal is the error of a download, which is repeated to later requests before the time until.
-type refusal struct {
-	err   error
-	until time.Time
+// cachedError is the error of a download. Until it expires, later requests get this error without a new download.
+type cachedError struct {
+	err     error
+	expires time.Time
 }
 
 // pull downloads the image with a digest. The registry must already have confirmed that the request may use it.
@@ -61,7 +61,7 @@ func (p *puller) pull(ctx context.Context, ref reference, digest string, q Reque
 	if !order.Unpacked {
 		key.engine = "Docker " + engine.Version
 	}
-	if last, _ := p.unusable.Get(key); time.Now().Before(last.until) {
+	if last, _ := p.unusable.Get(key); time.Now().Before(last.expires) {
 		return runtime.StoredImage{}, last.err
 	}
 	target, err := p.registries.target(ctx, ref, q)
@@ -91,17 +91,17 @@ func (p *puller) pull(ctx context.Context, ref reference, digest string, q Reque
 	return image, err
 }
 
-// remember records the result of a download if another try would fail in the same way.
+// remember caches the error of a download if another try would fail in the same way.
 func (p *puller) remember(key unusableKey, err error) {
 	e, known := errors.AsType[*registry.Error](err)
 	if !known || e.Outcome == task.ImageUnavailable || errors.Is(err, registry.ErrResolveAgain) {
 		return
 	}
-	duration := unusableFor
+	duration := unusableTTL
 	if e.Repairable || e.Outcome != task.ImageInvalid {
-		duration = refusedFor
+		duration = refusalTTL
 	}
-	p.unusable.Add(key, refusal{err: err, until: time.Now().Add(duration)})
+	p.unusable.Add(key, cachedError{err: err, expires: time.Now().Add(duration)})
 }
 
 func recipeOf(from *registry.Repository, image registry.Image, digest string) fetch.Recipe {
@@ -113,7 +113,7 @@ func recipeOf(from *registry.Repository, image registry.Image, digest string) fe
 			Digest:   l.Digest,
 			DiffID:   image.DiffIDs[i],
 			Bytes:    min(l.Size, maxUnpacked),
-			Unpacked: leastGrowth * min(l.Size, maxUnpacked),
+			Unpacked: unpackedRatio * min(l.Size, maxUnpacked),
 		})
 	}
 	return r

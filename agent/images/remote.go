@@ -40,9 +40,10 @@ func newRemoteImages(cfg Config, catalog *cache.Catalog, fetcher *fetch.Fetcher)
 		cfg:         cfg,
 		catalog:     catalog,
 		permissions: &permissions{cfg: cfg, registries: source, catalog: catalog, known: known},
-		puller:      &puller{cfg: cfg, registries: source, fetcher: fetcher, unusable: newLRU[unusableKey, refusal]()},
-		notLocal:    newLRU[string, time.Time](),
-		lastRun:     newLRU[string, string](),
+		puller: &puller{cfg: cfg, registries: source, fetcher: fetcher,
+			unusable: newLRU[unusableKey, cachedError]()},
+		notLocal: newLRU[string, time.Time](),
+		lastRun:  newLRU[string, string](),
 	}
 }
 

@@ -10,11 +10,11 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver wraps the runtime.Saver `files`, which saves a container as a new image. id identifies the base image, from
-// which the container was started. The wrapper does two more things:
+// Saver returns a wrapper for files, which saves a container as a new image. id identifies the base image, from which
+// the container was started. The wrapper does two more things:
 //
-//   - It records that the owner's new image is built on the base image. When the owner runs the new image on this node,
-//     the node can then reuse its own copy of the base image's layers instead of downloading them.
+//   - It remembers the base image for the owner. When the owner runs the new image on this node, the node can then
+//     reuse the base image's layers instead of downloading them.
 //   - If a layer of the base image is damaged on disk, it keeps the damaged files from being saved under the digest of
 //     the intact layer.
 //

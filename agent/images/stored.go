@@ -61,7 +61,7 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, er
 // responds reports whether the control nodes are able to serve the image now. It finds out by requesting the image's
 // manifest.
 func (s *storedImages) responds(ctx context.Context, key task.ImageKey) bool {
-	ctx, cancel := context.WithTimeout(ctx, confirmWithin)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err := s.cfg.Blobs.Manifest(ctx, string(key))
 	return err == nil
@@ -87,8 +87,8 @@ func (s *storedImages) recipe(ctx context.Context, key task.ImageKey, digest str
 			Holes:    l.GetHoles(),
 			TarBytes: l.GetTarBytes(),
 		})
-		// The margin is needed because the stated size is an estimate, which was computed without following the links
-		// in the layer.
+		// Allow twice the size in the manifest, plus 1 MiB. That size is only an estimate, because it was computed
+		// without following the links in the layer.
 		r.MaxUnpacked += 2*(l.GetUnpacked()-l.GetHoles()) + 1<<20
 	}
 	return r, nil

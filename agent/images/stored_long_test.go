@@ -27,9 +27,11 @@ import (
 
 const halfALayer = 100 << 20
 
-// interruptedSource is a fake source of image layers. Every download stops halfway. The first one makes the method free
-// report a full disk, and hangs until its context ends. The second fails with blobs.ErrLost. Later ones hang until
-// their context ends.
+// interruptedSource is a fake source of image layers. Every download stops halfway:
+//
+//   - The first download makes the method free report a full disk, and hangs until its context ends.
+//   - The second fails with blobs.ErrLost.
+//   - Later downloads hang until their context ends.
 type interruptedSource struct {
 	Blobs
 	tries atomic.Int32

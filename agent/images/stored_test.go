@@ -37,7 +37,8 @@ type storedBench struct {
 	stop  func()
 	owner string // owner is the team or API key on whose behalf the test requests images.
 
-	// holes holds the size of the holes of some layers in bytes. config is the configuration of every image.
+	// holes maps a layer's letter to the bytes that the holes of its sparse files take. config is the configuration of
+	// every image.
 	holes  map[string]int64
 	config []byte
 
@@ -67,8 +68,9 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	})
 }
 
-// measure simulates a disk of 25 GiB. The free space is 2 GiB plus b.spare, minus 1 GiB for each image. The 2 GiB are
-// the threshold below which the agent removes images.
+// measure simulates a disk of 25 GiB, on which the agent removes images when less than 2 GiB are free:
+//
+//	free = 2 GiB + b.spare - 1 GiB * number of images
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
 	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.Names()))<<30 })
@@ -320,8 +322,8 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		// Downloading the image "next" takes 4 seconds, and the request above had a time limit of only 2. The download
-		// must still finish, because the request below waits for the same download.
+		// Downloading the image "next" takes 4 seconds, and the request above had a time limit of only 2 seconds. The
+		// download must finish nevertheless, because the request below joins it.
 		b.want("next", "next")
 		giveUp("stopped", time.Minute)
 		b.stop()
@@ -371,7 +373,7 @@ func TestAbandonedDownloadsDoNotDelayTheOwnersNextTask(t *testing.T) {
 		if err := b.get(b.t.Context(), "r"); err != nil || time.Since(began) > time.Second {
 			b.t.Errorf("got %v after %s, want the image after the second that its layer takes", err, time.Since(began))
 		}
-		b.after(time.Minute, "abcdef r") // Only the newer one of the abandoned downloads had to give way.
+		b.after(time.Minute, "abcdef r") // Only the newer abandoned download was cancelled to let "r" start.
 	})
 }
 

@@ -88,10 +88,10 @@ func (i *Images) Damage() *damage.Detector {
 	return i.damage
 }
 
-// damaged returns the names of the images to remove before a damaged image is downloaded again, or nil if image is not
-// damaged. image and err are the results of Images.find. Every downloaded image that contains the damaged layer must
-// go, because Docker keeps a layer as long as any image contains it.
-func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []string {
+// damagedImages takes the results of Images.find, and returns nil if the image is not damaged. Otherwise it returns the
+// names of the images to remove before the image is downloaded again. These are all downloaded images that contain a
+// damaged layer of the image, because Docker keeps a layer as long as any image contains it.
+func (i *Images) damagedImages(ctx context.Context, image runtime.Image, err error) []string {
 	if i.cfg.Direct.Layers().Has(image.ID) {
 		// The agent has unpacked this image itself, without Docker. Images.find has already replaced any damaged layers
 		// of such an image.
@@ -106,9 +106,10 @@ func (i *Images) damaged(ctx context.Context, image runtime.Image, err error) []
 	return append(i.damage.DamagedWith(id), lost.Ref)
 }
 
-// repair removes a damaged image and downloads it again. The image cannot be removed while containers use it. In that
-// case repair returns ErrDamaged, so that the task goes to another node. If the task has come back because no other
-// node can take it, repair returns the damaged image instead, since the task might never read the damaged files.
+// repair removes a damaged image and downloads it again. If containers still use the image after repairWithin, or if
+// the pull policy is "never", repair returns ErrDamaged, so that the task goes to another node. A task that this node
+// has refused before gets the damaged image instead. No other node seems able to take that task, and it might never
+// read the damaged files.
 func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
 		if i.collector.RemoveDamaged(ctx, names) {
@@ -118,7 +119,7 @@ func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, n
 			return runtime.Image{}, err
 		}
 	}
-	if q.returned && damaged.ID != "" {
+	if q.refusedBefore && damaged.ID != "" {
 		return damaged, nil
 	}
 	return runtime.Image{}, ErrDamaged
