@@ -30,9 +30,9 @@ func (s *session) receiveHeartbeat(h *ecsv1.Heartbeat) {
 	s.lead.checks.ask(s.beats, h.GetNumber())
 }
 
-// answerHeartbeat renews the agent's lease and responds to the agent's heartbeat. The parameter c says whether this
-// control node has confirmed that it is still the leader. Only one goroutine may send on the gRPC stream to the agent,
-// so answerHeartbeat must be called from the goroutine that runs session.write.
+// answerHeartbeat renews the agent's lease and responds to the agent's heartbeat. c is the result of checking that this
+// control node is still the leader. Only one goroutine may send on the gRPC stream to the agent, so answerHeartbeat
+// must be called from the goroutine that runs session.write.
 func (s *session) answerHeartbeat(c check) error {
 	if c.err != nil {
 		return c.err
@@ -50,8 +50,8 @@ func (s *session) answerHeartbeat(c check) error {
 	return s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Heartbeat{Heartbeat: answer}}))
 }
 
-// heartbeatFirst responds to the agent's heartbeat if the response is ready to be sent. This keeps the response from
-// waiting behind other messages to the agent.
+// heartbeatFirst sends the response to the agent's heartbeat if one is ready. Call it before sending other messages, so
+// that the response does not wait behind them.
 func (s *session) heartbeatFirst() error {
 	select {
 	case c := <-s.beats.checked:
@@ -132,8 +132,8 @@ func (s *session) draining() bool {
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost. It also notifies the code that places tasks that the
-// set of connected nodes may have changed.
+// endSession ends the session of a node that was declared lost. It also signals to task placement that the set of
+// connected nodes may have changed.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,13 +6,13 @@ import (
 	"ecs/internal/task"
 )
 
-// maxQueuesRead limits how many queues queuedOwners examines for one heartbeat. A queue holds those waiting tasks of
-// one owner that need the same resources, features and placement. They all fit on the same nodes, so queuedOwners
+// maxQueuesRead limits how many queues queuedOwners examines for one heartbeat. The waiting tasks in a queue have the
+// same owner and need the same resources, features and placement. They all fit on the same nodes, so queuedOwners
 // examines only the first task of each queue.
 const maxQueuesRead = 256
 
 // queuedOwners returns up to two owners whose waiting tasks could run on an unhealthy node once that node recovers. It
-// returns nothing for a healthy node.
+// returns nothing for a node that is healthy or drained.
 //
 // The node's agent needs these names when a sandbox has filled the node's disk. The agent gives the sandbox less time
 // to free space if another owner is waiting for the node. Two names are enough to tell, because at most one of them is

@@ -16,8 +16,7 @@ import (
 	"ecs/test/harness/scale"
 )
 
-// fleet is a simulated cluster. Only the agents are simulated: the state machine, the Planner and the
-// memory of failed starts are real.
+// fleet is a cluster with simulated agents. The state machine, the Planner and the failedstart.Memory are real.
 type fleet struct {
 	*world
 	now     time.Time

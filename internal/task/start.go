@@ -42,8 +42,9 @@ func (o Outcome) LikelyMistake() bool {
 // OfRegistry reports whether the outcome is a failed start that concerns a whole registry rather than a single image.
 func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTimedOut }
 
-// PassedOn returns the task's latest consecutive attempts that failed to start and were passed on to another node,
-// oldest first. It excludes the current attempt, and any attempts from before the task's last retry backoff.
+// PassedOn returns the task's latest unbroken series of failed starts, oldest first. After each of these attempts, the
+// task was queued for another node. The series excludes the current attempt, and any attempts from before the task's
+// last retry backoff.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
@@ -59,8 +60,8 @@ func (t *Task) PassedOn() []Attempt {
 // Work describes a group of similar tasks. If a node fails to start one of these tasks, the leader can keep the whole
 // group off that node.
 //
-// All tasks of a Work have the same owner. If a Work spanned owners, one user could keep other owners' tasks off a
-// node, by making starts fail on purpose with a registry that the user controls.
+// All tasks of a Work have the same owner. Otherwise a user could keep other owners' tasks off a node, by running a
+// registry that makes starts fail on purpose.
 type Work struct {
 	Owner string
 	// At most one of Registry and Image is set. If neither is set, the Work includes tasks with any image.
@@ -69,8 +70,7 @@ type Work struct {
 	Features Features // The Work includes only tasks that need all of these features.
 }
 
-// WorkOf is called after t has failed to start on a node with outcome o. It returns the group of tasks that are likely
-// to fail on that node in the same way.
+// WorkOf returns the group of tasks that are likely to fail on a node on which t has failed to start with outcome o.
 func WorkOf(t *Task, o Outcome) Work {
 	switch {
 	case o.OfRegistry():
@@ -111,9 +111,9 @@ type SetAside struct {
 	Trials  int       // Trials counts the trials that have failed.
 }
 
-// Expires returns the time at which the leader stops avoiding the node, unless the node has been given a task as a
-// trial by then. The time is earlier if no trial has failed yet, because the node's single failure may have been
-// temporary. The record then expires before it can trigger the monitoring alert ECSAgentSetAside.
+// Expires returns when the leader drops the record and stops avoiding the node, if the node gets no trial task by then.
+// A record without a failed trial expires sooner, because the node's single failure may have been temporary. It then
+// expires before it can trigger the monitoring alert ECSAgentSetAside.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)
