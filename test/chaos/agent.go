@@ -125,14 +125,16 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 		grpc.ChainUnaryInterceptor(guard.Unary()), grpc.ChainStreamInterceptor(guard.Stream()))...)
 	rpc.RegisterOutputServer(grpcServer, server.New(files, guard))
 	rpc.RegisterAttachServer(grpcServer, server.NewAttach(a))
-	return o.live(ctx, a, grpcServer, listener, members)
+	return o.serve(ctx, a, grpcServer, listener, members)
 }
 
-// live runs the agent and its services until the agent has left the cluster.
-func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grpc.Server, listener net.Listener, members *gossip.Members) error {
+// serve runs the agent and its services until the agent has left the cluster.
+func (o *processAgent) serve(ctx context.Context, a *agent.Agent, grpcServer *grpc.Server, listener net.Listener,
+	members *gossip.Members) error {
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	health := &http.Server{Addr: o.healthAddr, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { tell(w, a.Status()) })}
+	health := &http.Server{Addr: o.healthAddr,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeReadiness(w, a.Status()) })}
 	var g errgroup.Group
 	g.Go(func() error { return members.Run(life) })
 	g.Go(func() error { return grpcServer.Serve(listener) })
@@ -152,8 +154,8 @@ func (o *processAgent) live(ctx context.Context, a *agent.Agent, grpcServer *grp
 	return err
 }
 
-// tell answers a health check with the same response as the readyz endpoint of ecs-agent.
-func tell(w http.ResponseWriter, s agent.Status) {
+// writeReadiness answers a health check with the same response as the readyz endpoint of ecs-agent.
+func writeReadiness(w http.ResponseWriter, s agent.Status) {
 	if !s.Connected {
 		http.Error(w, "no session with a leader", http.StatusServiceUnavailable)
 		return

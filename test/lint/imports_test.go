@@ -86,8 +86,7 @@ func TestImportsPointInward(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			for _, bad := range to {
-				// If the importing package is itself inside the forbidden tree, it may still depend on its own
-				// subpackages.
+				// A package that is itself below bad may depend on its own subpackages.
 				if below(dep, bad) && !(below(from, bad) && below(dep, from)) {
 					t.Errorf("%s depends on %s", from, dep)
 				}

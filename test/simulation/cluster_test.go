@@ -79,8 +79,8 @@ func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 				t.Errorf("node %s has %d attempts, want 4", n.ID, n.Attempts)
 			}
 		}
-		// Drain an agent through each control node. Each must report the right number of attempts, because an operator
-		// shuts a drained agent down as soon as that number is zero.
+		// Drain an agent through each control node. Each response must have the agent's current number of attempts,
+		// because an operator shuts a drained agent down as soon as that number is zero.
 		for _, through := range c.Controls {
 			if n, err := through.Drain(c.Agents[0].ID()); err != nil || n.Attempts != 4 {
 				t.Errorf("drained through %s: got %+v, %v, want 4 attempts", through.Name(), n, err)
@@ -337,8 +337,9 @@ func get(c *simulation.Cluster, id string) api.Task {
 
 // TestAProgramThatEndsSlowlyNeverOverlaps checks that two attempts of a task never run at the same time, even if
 // killing a program takes up to 3.9 s. The test disconnects agents from the control nodes, so that their leases expire.
-// Killing begins 2 s before a lease expires, and the leader places the task again 2 s after the expiry. If the leader
-// did not wait, several of the 50 retries would overlap with the old attempt.
+// Killing begins 2 s before a lease expires, and the leader places the task again 2 s after the expiry. The
+// disconnected agents run about 50 tasks. Without the leader's 2 s wait, several of them would have overlapping
+// attempts.
 //
 // The agents are disconnected at different times, so that some have only just renewed their lease. For those agents,
 // the gap between the old and the new attempt is the smallest.

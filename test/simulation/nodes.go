@@ -50,9 +50,9 @@ const (
 	httpPort, healthPort, rpcPort, raftPort, gossipPort, outputPort = 8448, 8080, 7448, 7449, 7946, 7450
 )
 
-// since returns the monotonic clock of a machine that was booted one hour before the given time. Under synctest, the
-// clock follows simulated time.
-func since(start time.Time) func() time.Duration {
+// uptimeClock returns the monotonic clock of a machine that was booted one hour before start. Under synctest, the clock
+// follows simulated time.
+func uptimeClock(start time.Time) func() time.Duration {
 	return func() time.Duration { return time.Since(start) + time.Hour }
 }
 
@@ -138,7 +138,7 @@ type Control struct {
 	c      *Cluster
 	host   *memnet.Host
 	zone   string
-	late   bool // If this field is true, the node joins an existing cluster instead of bootstrapping one.
+	late   bool // late makes the node join an existing cluster instead of bootstrapping one.
 	stores *replica.Stores
 	// dir is the data directory. If Options.Disk is set, the Raft log is kept in dir instead of in stores.
 	dir    string
@@ -147,7 +147,7 @@ type Control struct {
 	server *control.Server
 	label  string // label is the gossip label of a separate cluster made by Cluster.Copy, and otherwise empty.
 
-	// MayYield allows the node to exit, without failing the test, when it finds that a second copy of its cluster is
+	// MayYield lets the node exit without failing the test if the node finds that a second copy of its cluster is
 	// running. That can happen after the cluster was recovered or restored on another node.
 	MayYield bool
 	yielded  error
@@ -205,7 +205,7 @@ func (n *Control) Start() {
 		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval,
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
 		Seal: box, Auth: authenticator, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: measure.Discard(),
-		Now: since(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
+		Now: uptimeClock(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
 		ScheduleClock: func() time.Time { return c.opts.ScheduleClock(h.Name()) },
 		Objects:       objects.Config{Store: c.storeOf(h.Name()), URL: "memory://"},
 	})
@@ -266,8 +266,8 @@ type Agent struct {
 	agent   *agent.Agent
 	members *gossip.Members
 	fault   atomic.Pointer[broken.Fault]
-	// If this field is nil, the agent joins the test's cluster. Otherwise the agent knows just this control node, and
-	// joins the cluster that the node belongs to.
+	// If only is set, the agent knows just this control node, and joins that node's cluster. If it is nil, the agent
+	// joins the test's cluster.
 	only *Control
 }
 
@@ -286,7 +286,7 @@ func newAgent(c *Cluster, i int) *Agent {
 // powerOn simulates a boot of the machine, which gives it a new boot ID and a new clock.
 func (a *Agent) powerOn() {
 	a.boot++
-	a.clock = since(time.Now())
+	a.clock = uptimeClock(time.Now())
 	a.engine.SetClock(a.clock)
 }
 

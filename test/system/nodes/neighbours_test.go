@@ -61,10 +61,10 @@ func (s *stage) sandboxOnA1() (id string) {
 	return id
 }
 
-// emptyDisk records how much space is free on the disk of the agent a1. The returned function waits until nearly as
+// noteFreeSpace notes how much space is free on the disk of the agent a1. The returned function waits until nearly as
 // much is free again and a1 is healthy.
-func (s *stage) emptyDisk() (await func()) {
-	// Run a task first, so that the image is already on the disk when the free space is recorded.
+func (s *stage) noteFreeSpace() (await func()) {
+	// Run a task first, so that the image is already on the disk when the free space is measured.
 	s.prints("run", "--constraint", "node.name==a1", s.app, "sleep", "0")
 	before := s.disk()
 	return func() {
@@ -92,11 +92,11 @@ func (s *stage) takeBytes() (repair func()) {
 
 // One team's idle sandbox fills most of a node's disk, and another team's batch must still succeed. If the sandbox
 // leaves less than 5 % free, the node refuses tasks, so every item of the batch must succeed on the other node without
-// a retry. If it leaves more, items can run on that node and fill its disk, so the test allows retries.
+// a retry. If the sandbox leaves more, items can run on its node and fill the disk, so the test allows retries.
 func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 	s := newStage(t, 2)
 	hog, other := s.team("hog"), s.team("other")
-	awaitEmptyDisk := s.emptyDisk()
+	awaitFreeSpace := s.noteFreeSpace()
 	for _, r := range resources {
 		for _, leave := range scale.Of([]uint64{23}, []uint64{14, 23, 35, 47, 56, 80}) {
 			t.Logf("the sandbox leaves %d thousandths of the %s", leave, r.name)
@@ -119,14 +119,14 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 				t.Error("a1 is set aside for the team that has not filled its disk")
 			}
 			hog.Ecsctl("kill", box) // The result is ignored, because the agent may have ended the sandbox already.
-			awaitEmptyDisk()
+			awaitFreeSpace()
 		}
 	}
 }
 
 func TestATaskThatFailsOnAFullDiskIsRetried(t *testing.T) {
 	s := newStage(t, 1)
-	awaitEmptyDisk := s.emptyDisk()
+	awaitFreeSpace := s.noteFreeSpace()
 	for _, r := range resources {
 		// The first attempt writes small files until a write fails, and hides the error message. Later attempts succeed
 		// at once.
@@ -151,7 +151,7 @@ func TestATaskThatFailsOnAFullDiskIsRetried(t *testing.T) {
 		if harness.CodeOf(got) != "0" || got.Attempts[0].Outcome != api.OutcomeInterrupted {
 			t.Errorf("%s: the task ended with %s after the attempts %+v", r.name, harness.CodeOf(got), got.Attempts)
 		}
-		awaitEmptyDisk()
+		awaitFreeSpace()
 	}
 }
 

@@ -43,9 +43,9 @@ type Config struct {
 	// Dir is where the agents store task output. The default is the system's temporary directory.
 	Dir   string
 	Debug string // Debug is the host:port that serves pprof profiles. If it is empty, none are served.
-	// Watches makes each agent open two more connections, as a real agent does, to watch for revoked certificates and
-	// new gossip keys. Leave it unset for thousands of agents. They all run in one process, which would be too slow to
-	// reopen so many connections when a control node fails.
+	// Watches makes each agent watch for revoked certificates and new gossip keys, as a real agent does. That takes two
+	// more connections per agent. Leave it unset for thousands of agents, because their one process would be too slow
+	// to reopen so many connections when a control node fails.
 	Watches bool
 }
 
