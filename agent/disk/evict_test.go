@@ -97,7 +97,7 @@ func TestNobodyGivesWayForTheFilesOfAProgramThatHasExited(t *testing.T) {
 					})
 					time.Sleep(time.Minute)
 					if ann.wasKilled() || !n.isHealthy() {
-						t.Errorf("a scan of %s, an exit after %s, and %d MiB of ann: ann was killed: %t, the node is healthy: %t",
+						t.Errorf("scan %s, exit after %s, %d MiB of ann: ann was killed: %t, the node is healthy: %t",
 							scanTakes, exitsAfter, written, ann.wasKilled(), n.isHealthy())
 					}
 				})

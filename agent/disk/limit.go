@@ -33,10 +33,10 @@ type Sandbox interface {
 	// BlockWrites keeps the sandbox's files from growing if block is true, and lifts that block otherwise. The files
 	// can always be read and deleted.
 	BlockWrites(block bool)
-	// WasTold reports whether the sandbox's owner has ever been warned that a resource, such as disk space, is short.
-	// The result survives restarts of the agent. A block on writes always comes with such a warning. So if WasTold
+	// WasWarned reports whether the sandbox's owner has ever been warned that a resource, such as disk space, is short.
+	// The result survives restarts of the agent. A block on writes always comes with such a warning. So if WasWarned
 	// returns false, a restarted agent knows that the sandbox is not blocked.
-	WasTold() bool
+	WasWarned() bool
 }
 
 // restriction records what was done to a sandbox because it has written too much. Its sizes are results of
@@ -109,7 +109,7 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 		t.evictionBegan = time.Time{}
 	}
 	if !r.writable && r.kills == 0 {
-		r.writable = !t.Sandbox.WasTold()
+		r.writable = !t.Sandbox.WasWarned()
 	}
 	size := weightedSize(t.written)
 	switch {

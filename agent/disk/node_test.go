@@ -229,4 +229,4 @@ func (p *program) isBlocked() (blocked bool) {
 
 func (p *program) KillWriters(context.Context, string, bool) {}
 func (p *program) BlockWrites(block bool)                    { p.node.with(func() { p.blocked = block }) }
-func (p *program) WasTold() bool                             { return false }
+func (p *program) WasWarned() bool                           { return false }

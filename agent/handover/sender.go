@@ -43,15 +43,16 @@ type Progress struct {
 	Total, Moved int
 	// Lost counts the outputs that could not be moved, for example because no agent had space for them.
 	Lost int
-	// Bytes is the size of all the output. ByBytes is the size of the output that has been moved.
-	Bytes, ByBytes int64
+	// Bytes is the size of all the output. MovedBytes is the size of the output that has been moved.
+	Bytes, MovedBytes int64
 	// Over means that the handover has finished.
 	Over bool
 }
 
 // String implements fmt.Stringer.
 func (h Progress) String() string {
-	return fmt.Sprintf("%d of %d outputs moved to other agents, %d of %d KiB", h.Moved, h.Total, h.ByBytes>>10, h.Bytes>>10)
+	return fmt.Sprintf("%d of %d outputs moved to other agents, %d of %d KiB",
+		h.Moved, h.Total, h.MovedBytes>>10, h.Bytes>>10)
 }
 
 // Sender runs on a node that is leaving the cluster, and lets other agents fetch the node's task output. Its methods
@@ -115,7 +116,7 @@ func (h *Sender) Run(ctx context.Context, within time.Duration) {
 		case <-h.lastReport:
 			progress := h.Progress()
 			h.log.Info("other agents have fetched this node's output",
-				"results", progress.Total, "moved", progress.Moved, "lost", progress.Lost, "bytes", progress.ByBytes)
+				"results", progress.Total, "moved", progress.Moved, "lost", progress.Lost, "bytes", progress.MovedBytes)
 			return
 		case <-noReport.C:
 			h.log.Warn("output is lost: the leader did not respond to the request to move it",
@@ -141,7 +142,7 @@ func (h *Sender) Update(m *ecsv1.HandedOn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.progress = Progress{Within: h.mu.progress.Within, Total: int(m.GetTotal()), Moved: int(m.GetMoved()),
-		Lost: int(m.GetLost()), Bytes: m.GetBytes(), ByBytes: m.GetMovedBytes(), Over: m.GetOver()}
+		Lost: int(m.GetLost()), Bytes: m.GetBytes(), MovedBytes: m.GetMovedBytes(), Over: m.GetOver()}
 	if !wait.IsClosed(h.firstReport) {
 		close(h.firstReport)
 	}

@@ -13,7 +13,7 @@ import (
 // engine, without the engine's own time.
 func BenchmarkEnsureLocal(b *testing.B) {
 	s := new(store)
-	s.Put("docker.io/library/mine:1", runtime.StoredImage{ID: "sha256:abc"})
+	s.Put("docker.io/library/mine:1", runtime.NodeImage{ID: "sha256:abc"})
 	i := New(Config{Store: s, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 	for b.Loop() {
 		if _, err := i.Ensure(context.Background(), Request{Ref: "mine:1", Owner: "o"}); err != nil {

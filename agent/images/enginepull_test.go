@@ -29,7 +29,7 @@ func (s *proxiedStore) Resolve(_ context.Context, _ string, auth *task.RegistryA
 func (s *proxiedStore) Pull(ctx context.Context, name string, _ *task.RegistryAuth, progress func(int64, int64)) error {
 	err := s.onPull(ctx, progress)
 	if err == nil {
-		s.Put(name, runtime.StoredImage{ID: "sha256:pulled"})
+		s.Put(name, runtime.NodeImage{ID: "sha256:pulled"})
 	}
 	return err
 }

@@ -29,10 +29,10 @@ type store struct {
 	broken    error
 }
 
-func (s *store) Inspect(ctx context.Context, ref string) (runtime.StoredImage, error) {
+func (s *store) Inspect(ctx context.Context, ref string) (runtime.NodeImage, error) {
 	s.inspected.Add(1)
 	if s.broken != nil {
-		return runtime.StoredImage{}, s.broken
+		return runtime.NodeImage{}, s.broken
 	}
 	return s.Store.Inspect(ctx, ref)
 }

@@ -8,7 +8,7 @@
 //     a registry, unless Config.DenyLocal is set.
 //   - For any other image, the registry is asked for the digest of the reference, with the task's own credentials. The
 //     response is valid only for this reference and this caller, which is the task's owner with those credentials. It
-//     is reused for a minute (Fresh), or for an hour (Stale) if the registry can't be reached.
+//     is reused for a minute (PermissionTTL), or for an hour (OfflinePermissionTTL) if the registry can't be reached.
 //   - The image that runs is always repository@digest. Moving the tag after the check therefore has no effect. An image
 //     that was pulled for one caller needs the same check for every other caller.
 //   - With the pull policy "always", local images and earlier permissions of the registry are ignored. With the pull
@@ -71,14 +71,14 @@ type Request struct {
 	// Task is the task that needs the image. It is empty if a user has asked to download the image ahead of any task (a
 	// prewarm request).
 	Task task.ID
-	// Again is true if this is not the task's first attempt. If the node already has the image, Ensure then checks
+	// IsRetry is true if this is not the task's first attempt. If the node already has the image, Ensure then checks
 	// whether the image's registry or object store is reachable, and sets runtime.Image.Offline if it is not. The
 	// outage may be why an earlier attempt failed on another node. Without Offline, the leader would see this node
 	// succeed and blame the other node.
-	Again bool
-	// Patient is true if several attempts of the task have already ended. Ensure then waits longer for a source that
+	IsRetry bool
+	// WaitLonger is true if several attempts of the task have already ended. Ensure then waits longer for a source that
 	// sends no data, because the source may just be slow.
-	Patient bool
+	WaitLonger bool
 	// Progress is optional and must not block. It is called a few times a second while Ensure waits for a download, and
 	// never after Ensure has returned. done and total count the compressed bytes of the layers to download. total is 0
 	// while it is unknown, for example while the download is queued or waits for disk space.
@@ -97,7 +97,7 @@ func (q Request) waiter() fetch.Waiter {
 	w := fetch.Waiter{Progress: q.Progress, Patience: fetch.Brief, BlamesSource: q.Task.IsItem()}
 	if q.Task == "" {
 		w.Patience = fetch.Unlimited
-	} else if q.Patient {
+	} else if q.WaitLonger {
 		w.Patience = fetch.Long
 	}
 	return w

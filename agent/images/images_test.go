@@ -11,7 +11,7 @@ import (
 
 func TestALocalImageNeedsNoRegistry(t *testing.T) {
 	b := newBench(t, nil)
-	b.store.Put("docker.io/library/mine:1", runtime.StoredImage{ID: "sha256:abc", Platform: "linux/amd64"})
+	b.store.Put("docker.io/library/mine:1", runtime.NodeImage{ID: "sha256:abc", Platform: "linux/amd64"})
 	for _, ref := range []string{"mine:1", "docker.io/library/mine:1", "library/mine:1"} {
 		b.mustEnsure(t, "anybody", ref, nil, "sha256:abc")
 	}
@@ -26,7 +26,7 @@ func TestALocalImageNeedsNoRegistry(t *testing.T) {
 func TestALocalImageThatIsGoneIsNoticedAtOnce(t *testing.T) {
 	b := newBench(t, nil)
 	ref := b.host + "/mine:1"
-	b.store.Put(ref, runtime.StoredImage{ID: "sha256:abc"})
+	b.store.Put(ref, runtime.NodeImage{ID: "sha256:abc"})
 	b.mustEnsure(t, "o", ref, nil, "sha256:abc")
 	b.store.Prune()
 	_, err := b.ensure(t, "o", ref, nil)
@@ -36,7 +36,7 @@ func TestALocalImageThatIsGoneIsNoticedAtOnce(t *testing.T) {
 func TestDenyLocalAsksTheRegistry(t *testing.T) {
 	b := newBench(t, func(c *Config) { c.DenyLocal = true })
 	ref := b.host + "/mine:1"
-	b.store.Put(ref, runtime.StoredImage{ID: "sha256:abc"})
+	b.store.Put(ref, runtime.NodeImage{ID: "sha256:abc"})
 	_, err := b.ensure(t, "o", ref, nil)
 	wantFailure(t, err, task.ImageNotFound, ref, b.host)
 }
@@ -170,7 +170,7 @@ func TestShortNamesGoToTheDefaultRegistry(t *testing.T) {
 	_, err := b.ensure(t, "o", "missing:latest", nil)
 	wantFailure(t, err, task.ImageNotFound, b.host, "missing:latest")
 	// An image that was built on the machine under a short name is local too.
-	b.store.Put("docker.io/library/built:1", runtime.StoredImage{ID: "sha256:b"})
+	b.store.Put("docker.io/library/built:1", runtime.NodeImage{ID: "sha256:b"})
 	b.mustEnsure(t, "o", "built:1", nil, "sha256:b")
 }
 
@@ -179,7 +179,7 @@ func TestPresentNamesWhatTasksMayWrite(t *testing.T) {
 	digest := b.push(t, "team/app", "1")
 	b.mustEnsure(t, "o", b.host+"/team/app:1", nil, digest)
 	for _, tag := range []string{"mine:1", "<none>:<none>", "quay.io/x/y:2"} {
-		b.store.Put(tag, runtime.StoredImage{})
+		b.store.Put(tag, runtime.NodeImage{})
 	}
 	got := b.Present(t.Context())
 	for _, want := range []string{"mine:1", "docker.io/library/mine:1", "quay.io/x/y:2", b.host + "/team/app:1"} {

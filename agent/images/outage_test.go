@@ -25,7 +25,7 @@ func (b *bench) asTask(t *testing.T, ref string) (longest time.Duration) {
 	defer cancel()
 	for attempt := 1; ; attempt++ {
 		began := time.Now()
-		_, err := b.Ensure(ctx, Request{Ref: ref, Owner: "o", Task: "t", Patient: attempt > 2})
+		_, err := b.Ensure(ctx, Request{Ref: ref, Owner: "o", Task: "t", WaitLonger: attempt > 2})
 		longest = max(longest, time.Since(began))
 		if err == nil {
 			return longest

@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	// Fresh is how long the agent remembers that a registry has allowed access to an image. After that, the agent asks
-	// the registry again.
-	Fresh = time.Minute
-	// Stale is how long a registry's last permission to use an image stays valid while the registry is unreachable.
-	Stale = time.Hour
+	// PermissionTTL is how long the agent remembers that a registry has allowed access to an image. After that, the
+	// agent asks the registry again.
+	PermissionTTL = time.Minute
+	// OfflinePermissionTTL is how long a registry's last permission to use an image stays valid while the registry is
+	// unreachable.
+	OfflinePermissionTTL = time.Hour
 	// unreachablePause is how long the agent waits before it asks an unreachable registry about an image again. Until
 	// then, the agent relies on the registry's last response.
 	unreachablePause = 15 * time.Second
@@ -130,9 +131,9 @@ func (p *permissions) permit(ctx context.Context, ref reference, q Request) (dig
 }
 
 // canFallBack reports whether the last permission may be used while the registry is unreachable. The permission must be
-// younger than Stale, and its image must be on the node.
+// younger than OfflinePermissionTTL, and its image must be on the node.
 func (p *permissions) canFallBack(ref reference, last permission) bool {
-	if last.digest == "" || time.Since(last.respondedAt) >= Stale {
+	if last.digest == "" || time.Since(last.respondedAt) >= OfflinePermissionTTL {
 		return false
 	}
 	return p.catalog.Has(func(repository, digest string) bool {
@@ -149,7 +150,7 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 	key, now := p.keyOf(ref, q), time.Now()
 	if err == nil {
 		granted := permission{digest: resolved.Digest, countedAsPull: resolved.Counted, respondedAt: now,
-			expires: now.Add(Fresh)}
+			expires: now.Add(PermissionTTL)}
 		p.known.Add(key, granted)
 		return resolved.Digest, nil
 	}
@@ -165,15 +166,15 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 		next.expires = now.Add(refusalTTL)
 	}
 	if errors.Is(err, errEngineLogin) {
-		next.expires = now.Add(Fresh)
+		next.expires = now.Add(PermissionTTL)
 	}
 	p.known.Add(key, next)
 	return "", err
 }
 
 // errEngineLogin means that a registry has refused the credentials in a request that the engine made. The agent caches
-// this refusal at once, for the duration Fresh. Unlike package registry, the engine does not remember a failed login,
-// and would repeat it for each request.
+// this refusal at once, for the duration PermissionTTL. Unlike package registry, the engine does not remember a failed
+// login, and would repeat it for each request.
 var errEngineLogin = errors.New("the engine's login has failed")
 
 func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (registry.Resolved, error) {
@@ -199,8 +200,8 @@ func (p *permissions) responds(ctx context.Context, ref reference, q Request) bo
 	key := p.keyOf(ref, q)
 	last, _ := p.known.Peek(key)
 	// Two cases need no request. A very recent response shows that the registry is reachable. A response older than
-	// Fresh shows that it is not, because permit has just tried to renew that response.
-	if age := time.Since(last.respondedAt); age < reachableFor || age > Fresh {
+	// PermissionTTL shows that it is not, because permit has just tried to renew that response.
+	if age := time.Since(last.respondedAt); age < reachableFor || age > PermissionTTL {
 		return age < reachableFor
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -44,7 +44,7 @@ func TestAlwaysTakesTheRegistrysPresentAnswerAndNothingElse(t *testing.T) {
 		b.wantWith(t, "after a push", task.PullAlways, ref, nil, second)
 		b.wantWith(t, "the next task without the policy", "", ref, nil, second)
 
-		b.store.Put(ref, runtime.StoredImage{ID: "sha256:local"})
+		b.store.Put(ref, runtime.NodeImage{ID: "sha256:local"})
 		time.Sleep(localRecheck)
 		b.wantWith(t, "a local image without the policy", "", ref, nil, "sha256:local")
 		b.wantWith(t, "beside a local image", task.PullAlways, ref, nil, second)
@@ -69,7 +69,7 @@ func TestNeverRunsWhatTheNodeHasAndPullsNothing(t *testing.T) {
 		ref, first := b.host+"/team/app:1", b.push(t, "team/app", "1")
 		_, err := b.with(t, task.PullNever, ref, nil)
 		wantFailure(t, err, task.ImageNotFound, "the pull policy is never", ref)
-		b.store.Put("docker.io/library/mine:1", runtime.StoredImage{ID: "sha256:local"})
+		b.store.Put("docker.io/library/mine:1", runtime.NodeImage{ID: "sha256:local"})
 		b.wantWith(t, "a local image", task.PullNever, "mine:1", nil, "sha256:local")
 		if got := b.reg.Requests(); len(got) != 0 {
 			t.Errorf("the registry got %v, want nothing", got)
@@ -85,7 +85,7 @@ func TestNeverRunsWhatTheNodeHasAndPullsNothing(t *testing.T) {
 		wantFailure(t, err, task.ImageNotFound, "the pull policy is never")
 
 		b.pushAgain(t)
-		time.Sleep(Fresh)
+		time.Sleep(PermissionTTL)
 		b.wantWith(t, "after the tag has moved", task.PullNever, ref, nil, first)
 		if b.store.Loads() != 1 {
 			t.Errorf("got the pulls %v, want only the first", b.store.Names())
@@ -125,13 +125,13 @@ func TestNeverGivesNoPrivateImageToOthersAndDoesNotShowThatItIsThere(t *testing.
 		refused("after the pull", nil, bob, wrong)
 
 		b.reg.Fail("", registry.Broken, 0)
-		time.Sleep(Fresh)
+		time.Sleep(PermissionTTL)
 		b.wantWith(t, "its owner without the registry", task.PullNever, ref, alice, digest)
 		refused("without the registry", nil, bob, wrong)
 
 		b.reg.Fail("", registry.None, 0)
 		b.reg.Private("team/app")
-		time.Sleep(Fresh)
+		time.Sleep(PermissionTTL)
 		refused("after the access was withdrawn", alice)
 	})
 }

@@ -51,10 +51,10 @@ type cachedError struct {
 
 // pull downloads the image with a digest. The registry must already have confirmed that the request may use it.
 func (p *puller) pull(ctx context.Context, ref reference, digest string, q Request, order fetch.Order) (
-	runtime.StoredImage, error) {
+	runtime.NodeImage, error) {
 	engine, err := p.cfg.Store.PullSettings(ctx)
 	if err != nil {
-		return runtime.StoredImage{}, err
+		return runtime.NodeImage{}, err
 	}
 	order.Caller = p.registries.caller(q)
 	key := unusableKey{name: order.Name, caller: order.Caller}
@@ -62,14 +62,14 @@ func (p *puller) pull(ctx context.Context, ref reference, digest string, q Reque
 		key.engine = "Docker " + engine.Version
 	}
 	if last, _ := p.unusable.Get(key); time.Now().Before(last.expires) {
-		return runtime.StoredImage{}, last.err
+		return runtime.NodeImage{}, last.err
 	}
 	target, err := p.registries.target(ctx, ref, q)
 	if err != nil {
-		return runtime.StoredImage{}, err
+		return runtime.NodeImage{}, err
 	}
 
-	var image runtime.StoredImage
+	var image runtime.NodeImage
 	if len(target.Endpoints) == 0 {
 		pull := fetch.EnginePull{Target: target, Auth: usableAuth(q.Auth), MaxBytes: p.cfg.MaxBytes}
 		image, err = p.fetcher.PullByEngine(ctx, order, pull)

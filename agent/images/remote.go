@@ -74,7 +74,7 @@ func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runt
 		return runtime.Image{}, err
 	}
 	found, err := r.catalog.Find(ctx, order.Query)
-	offline := err == nil && q.Again && !r.permissions.responds(ctx, ref, q)
+	offline := err == nil && q.IsRetry && !r.permissions.responds(ctx, ref, q)
 	if errors.Is(err, runtime.ErrNoImage) {
 		found, err = r.puller.pull(ctx, ref, digest, q, order)
 	}
@@ -106,7 +106,7 @@ func (r *remoteImages) order(ctx context.Context, ref reference, q Request) (dig
 
 // checkPlatform rejects an image for another platform. The agent's own download checks that in advance, but an image
 // that the engine has pulled can be checked only afterwards.
-func (r *remoteImages) checkPlatform(ref reference, image runtime.StoredImage) error {
+func (r *remoteImages) checkPlatform(ref reference, image runtime.NodeImage) error {
 	if err := registry.CheckPlatform(image.Platform, r.cfg.Platform); err != nil {
 		return registry.Target{Name: ref.asked, Registry: ref.registry}.Invalid(err.Error(), nil)
 	}
@@ -143,7 +143,7 @@ func (r *remoteImages) local(ctx context.Context, ref reference) (_ runtime.Imag
 // still confirm that the task may use the image, because it may have been pulled with someone else's credentials.
 func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	if !r.catalog.Has(func(repository, _ string) bool { return repository == ref.repository() }) {
-		held, err := r.cfg.Store.Holds(ctx, ref.repository())
+		held, err := r.cfg.Store.HasRepository(ctx, ref.repository())
 		if err != nil {
 			return runtime.Image{}, err
 		}

@@ -35,11 +35,11 @@ type saver struct {
 // Origin implements runtime.Saver.
 func (s saver) Origin(ctx context.Context) (runtime.Origin, error) {
 	origin, err := s.Saver.Origin(ctx)
-	if len(s.images.damage.DamagedWith(s.id)) > 0 {
+	if len(s.images.damage.DamagedNames(s.id)) > 0 {
 		origin.ID, origin.Layers = rand.Text(), nil
 	}
 	if err == nil {
-		s.images.cfg.Direct.Layers().Bases.Note(s.owner, origin)
+		s.images.cfg.Direct.Layers().Bases.Remember(s.owner, origin)
 	}
 	return origin, err
 }

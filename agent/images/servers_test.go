@@ -64,7 +64,7 @@ func TestAGatewayWithoutItsRegistryIsAnOutage(t *testing.T) {
 		digest := b.push(t, "app", "1")
 		b.mustEnsure(t, "o", b.host+"/app:1", nil, digest)
 		b.intercept(http.NotFound)
-		time.Sleep(Fresh)
+		time.Sleep(PermissionTTL)
 		b.mustEnsure(t, "o", b.host+"/app:1", nil, digest)
 		_, err := b.ensure(t, "o", b.host+"/app:2", nil)
 		wantBlame(t, err, task.BlameSource, "404")

@@ -41,7 +41,7 @@ func (s *storedImages) ensure(ctx context.Context, q Request) (runtime.Image, er
 		return runtime.Image{}, err
 	}
 	image, err := s.catalog.Find(ctx, order.Query)
-	offline := err == nil && q.Again && !s.responds(ctx, q.Key)
+	offline := err == nil && q.IsRetry && !s.responds(ctx, q.Key)
 	if errors.Is(err, runtime.ErrNoImage) {
 		if q.Pull == task.PullNever {
 			return runtime.Image{}, &runtime.Failure{Outcome: task.ImageNotFound,

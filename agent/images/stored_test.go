@@ -170,7 +170,7 @@ func (b *storedBench) load(_ context.Context, archive io.Reader) error {
 			return errors.New("a layer is missing")
 		}
 	}
-	b.Put(tag, runtime.StoredImage{ID: tag})
+	b.Put(tag, runtime.NodeImage{ID: tag})
 	return nil
 }
 
@@ -220,7 +220,7 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 		b.want("ab", "ab")
 		b.want("xy", "xy")
 		b.with(func() { b.removed = []string{"ab", "b", "xy", "x", "y"} })
-		b.Put("ecs.internal/a:unrecorded", runtime.StoredImage{})
+		b.Put("ecs.internal/a:unrecorded", runtime.NodeImage{})
 		// The cluster has deleted both images, but still has layer a. The node keeps image ab so that a later image can
 		// reuse that layer.
 		b.after(time.Hour, "ab")
@@ -333,8 +333,8 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 
 func TestTheTagOfAStoredImageIsNoLocalImage(t *testing.T) {
 	b := newBench(t, nil)
-	b.store.Put("ecs.internal/app:1", runtime.StoredImage{})
-	b.store.Put("docker.io/ecs.internal/app:1", runtime.StoredImage{})
+	b.store.Put("ecs.internal/app:1", runtime.NodeImage{})
+	b.store.Put("docker.io/ecs.internal/app:1", runtime.NodeImage{})
 	for _, ref := range []string{"ecs.internal/app:1", "docker.io/ecs.internal/app:1", "index.docker.io/ecs.internal/app:1"} {
 		_, err := b.Ensure(t.Context(), Request{Ref: ref, Pull: task.PullNever})
 		wantFailure(t, err, task.ImageNotFound)

@@ -65,7 +65,7 @@ func TestPermissionIsAskedForAgainAfterAMinute(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(Fresh - time.Second)
+		time.Sleep(PermissionTTL - time.Second)
 		b.mustEnsure(t, "o", ref, nil, first)
 		if n := b.reg.Count("HEAD "); n != 1 {
 			t.Errorf("got %d checks within a minute, want 1", n)
@@ -80,7 +80,7 @@ func TestALocalImageTakesANameOver(t *testing.T) {
 		digest := b.push(t, "team/app", "1")
 		ref := b.host + "/team/app:1"
 		b.mustEnsure(t, "o", ref, nil, digest)
-		b.store.Put(ref, runtime.StoredImage{ID: "sha256:built"})
+		b.store.Put(ref, runtime.NodeImage{ID: "sha256:built"})
 		time.Sleep(localRecheck)
 		b.mustEnsure(t, "o", ref, nil, "sha256:built")
 	})
@@ -96,7 +96,7 @@ func TestPermissionThatIsTakenBackEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.reg.Private("team/app")
-		time.Sleep(Fresh + time.Second)
+		time.Sleep(PermissionTTL + time.Second)
 		_, err := b.ensure(t, "o", ref, alice)
 		wantFailure(t, err, task.ImageDenied)
 		// An outage does not restore it.
@@ -112,7 +112,7 @@ func TestAnOutageIsBridgedForAnHourAndForTheSameCallerOnly(t *testing.T) {
 		ref := b.host + "/team/app:1"
 		b.mustEnsure(t, "o", ref, nil, digest)
 		b.reg.Fail("", registry.Broken, 0)
-		time.Sleep(Stale - time.Minute)
+		time.Sleep(OfflinePermissionTTL - time.Minute)
 		b.mustEnsure(t, "o", ref, nil, digest)
 		_, err := b.ensure(t, "other", ref, nil)
 		wantFailure(t, err, task.ImageUnavailable)
@@ -133,7 +133,7 @@ func TestAnOutageIsBridgedForAnHourAndForTheSameCallerOnly(t *testing.T) {
 		// If the image was removed from the engine, an outage can't be bridged.
 		b.reg.Fail("", registry.Broken, 0)
 		b.store.Prune()
-		time.Sleep(Fresh)
+		time.Sleep(PermissionTTL)
 		_, err = b.ensure(t, "o", ref, nil)
 		wantBlame(t, err, task.BlameSource)
 	})

@@ -30,7 +30,7 @@ func TestImagesThatAnEarlierReleaseHasPulledAreUsedAndRemoved(t *testing.T) {
 			"r@unfinished":{"bytes":0,"used":"1999-01-04T00:00:00Z","owner":"bob"}}`, used)
 		writeFile(t, filepath.Join(b.dir, "pulled-images.json"), list)
 		for _, name := range []string{used, "r@tagged", "r@old", "r@unfinished", "r@operators"} {
-			b.store.Put(name, runtime.StoredImage{ID: name, Bytes: 100, Tagged: name == "r@tagged"})
+			b.store.Put(name, runtime.NodeImage{ID: name, Bytes: 100, Tagged: name == "r@tagged"})
 		}
 		b.restart(t)
 		b.mustEnsure(t, "ann", b.host+"/app:1", nil, digest)
@@ -55,7 +55,7 @@ func TestStoredImagesOfAnEarlierReleaseKeepTheirLayers(t *testing.T) {
 			"refs":["ecs.internal/app:1@ab"],
 			"layers":[{"id":"a","bytes":1073741824},{"id":"b","bytes":1073741824}],
 			"used":"2000-01-01T00:00:00Z","complete":true}}`)
-		b.Put("ecs.internal/a:ab", runtime.StoredImage{ID: "ab"})
+		b.Put("ecs.internal/a:ab", runtime.NodeImage{ID: "ab"})
 		b.restart()
 		b.restart()
 		b.want("ab", "")
@@ -76,7 +76,7 @@ func TestARemovedImageIsNoLongerPresent(t *testing.T) {
 func TestAnImageThatTheOperatorHasPulledAndPrunedIsNoLongerPresent(t *testing.T) {
 	bubble(t, func(t *testing.T, b *bench) {
 		ref, digest := b.host+"/app:1", b.push(t, "app", "1")
-		b.store.Put(b.host+"/app@"+digest, runtime.StoredImage{ID: "sha256:operators"})
+		b.store.Put(b.host+"/app@"+digest, runtime.NodeImage{ID: "sha256:operators"})
 		b.mustEnsure(t, "ann", ref, nil, digest)
 		before := b.Present(t.Context())
 		b.store.Prune()

@@ -99,11 +99,11 @@ func (i *Images) damagedImages(ctx context.Context, image runtime.Image, err err
 	}
 	lost, ok := errors.AsType[*runtime.UnreadableImage](err)
 	if !ok || !i.collector.Owns(lost.Ref) {
-		return i.damage.DamagedWith(image.ID)
+		return i.damage.DamagedNames(image.ID)
 	}
 	id := i.damage.IDOf(lost.Ref)
-	i.damage.Examine(ctx, id, lost.Error())
-	return append(i.damage.DamagedWith(id), lost.Ref)
+	i.damage.CheckAfterFailedStart(ctx, id, lost.Error())
+	return append(i.damage.DamagedNames(id), lost.Ref)
 }
 
 // repair removes a damaged image and downloads it again. If containers still use the image after repairWithin, or if

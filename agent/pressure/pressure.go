@@ -92,7 +92,7 @@ func (t *Task) inGVisor() bool { return t.spec.Isolation == task.IsolationGVisor
 // argument why is the explanation that the task's owner gets to see. For the operator, announce writes a log entry and
 // increments a metric.
 func (t *Task) announce(resource, why string) {
-	if err := t.container.Tell(why); err != nil {
+	if err := t.container.Warn(why); err != nil {
 		t.log.Warn("could not tell a task why it loses processes", "err", err)
 	}
 	t.log.Warn("taking a resource back from a task", "resource", resource, "why", why)

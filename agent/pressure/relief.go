@@ -58,7 +58,7 @@ func (a *account) expect(amount int64, finished func() bool) int64 {
 
 func (a *account) hold(most int64) {
 	a.most = most
-	if err := a.container.HoldPids(most); err != nil && cgroup.Exists(a.cgroup) {
+	if err := a.container.LimitPids(most); err != nil && cgroup.Exists(a.cgroup) {
 		a.log.Warn("could not change a task's limit of processes", "err", err)
 	}
 }
@@ -97,7 +97,8 @@ func (w *watch) relieve(b bound, all []*account) bool {
 		for _, a := range over {
 			if a.excess() > to {
 				// A refused process may end a command before anything is killed.
-				_ = a.container.Tell(w.explain(a.used, a.reserved, "it may have fewer for now")) // announce logs such errors
+				// The error is ignored here, because announce logs errors of Warn.
+				_ = a.container.Warn(w.explain(a.used, a.reserved, "it may have fewer for now"))
 				a.hold(a.reserved + to)
 			}
 		}

@@ -56,9 +56,9 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.kill(victims)
 }
 
-// WasTold implements disk.Sandbox. It reports whether the task's owner has ever been warned that this task is affected
-// by a shortage, such as of disk space or memory.
-func (t *Task) WasTold() bool { return t.container.WasTold() }
+// WasWarned implements disk.Sandbox. It reports whether the task's owner has ever been warned that this task is
+// affected by a shortage, such as of disk space or memory.
+func (t *Task) WasWarned() bool { return t.container.WasWarned() }
 
 // BlockWrites implements disk.Sandbox. It keeps the task's files from growing, or lets them grow again. To do so, it
 // changes the soft limit on file size (RLIMIT_FSIZE) of each of the task's processes. Commands that start later inherit

@@ -43,7 +43,7 @@ func (l *launcher) diagnose(err error) error {
 	case known && failure.Cause == runtime.InTask:
 		return notStartedError{err, task.BlameTask}
 	}
-	switch condition := l.cfg.Damage.Examine(ctx, l.image.ID, resultOf(runtime.Exit{}, err).Reason); {
+	switch condition := l.cfg.Damage.CheckAfterFailedStart(ctx, l.image.ID, resultOf(runtime.Exit{}, err).Reason); {
 	case condition == damage.Damaged:
 		return notStartedError{fmt.Errorf("%w: %s", images.ErrDamaged, resultOf(runtime.Exit{}, err).Reason),
 			task.BlameNode}
@@ -65,7 +65,7 @@ func unlessDamaged(ctx context.Context, detector *damage.Detector, image runtime
 	if result.Outcome != task.Exited || result.ExitCode == 0 {
 		return result
 	}
-	damaged := detector.Recheck(image.ID)
+	damaged := detector.CheckAfterFailedProgram(image.ID)
 	ctx, cancel := context.WithTimeout(ctx, damageCheckTimeout)
 	defer cancel()
 	if code := result.ExitCode; (code == 126 || code == 127) && damaged(ctx) {

@@ -138,7 +138,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 	image, err := l.cfg.Images.Ensure(ctx, images.Request{
 		Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Pull: l.Spec.Pull, Shape: l.Spec.Shape(),
 		Owner: l.Owner, Auth: l.Secrets.Auth, Task: l.ID.Task,
-		Again: l.ID.Attempt > 1, Patient: l.ID.Attempt > briefAttempts, Progress: progress,
+		IsRetry: l.ID.Attempt > 1, WaitLonger: l.ID.Attempt > briefAttempts, Progress: progress,
 	})
 	l.times.Image += time.Since(began)
 	failure, known := errors.AsType[*runtime.Failure](err)

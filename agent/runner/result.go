@@ -84,7 +84,7 @@ func resultOfExit(exit runtime.Exit) *task.Result {
 // stopExitCode returns the exit code of a program that ended by itself after its stop
 // signal, or nil.
 func stopExitCode(exit runtime.Exit) *int {
-	if exit.StartedAt.IsZero() || exit.Signal == "SIGKILL" || exit.Interrupted != "" || exit.Lapsed {
+	if exit.StartedAt.IsZero() || exit.Signal == "SIGKILL" || exit.Interrupted != "" || exit.LeaseExpired {
 		return nil
 	}
 	return &exit.Code

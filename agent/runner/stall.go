@@ -12,8 +12,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// A start is given up after firstStall, unless other programs on its node have started in that time. Later attempts get laterStall,
-// which is above the time limits of the steps, because the task itself may be slow to start.
+// A start is given up after firstStall, unless other programs on its node have started in that time. Later attempts get
+// laterStall, which is above the time limits of the steps, because the task itself may be slow to start.
 const firstStall, laterStall = 20 * time.Second, 90 * time.Second
 
 // probeEvery is how often the disk is checked while a start waits for its image.
@@ -21,8 +21,8 @@ const probeEvery = 5 * time.Second
 
 var errStalled = errors.New("the node's engine or disk hangs, so the container was not started")
 
-// stallWatch gives up a start that hangs. A system call on a frozen disk never returns, so the watch does not rely on the
-// runner's goroutine: it reports the attempt by itself, and keeps its program from starting afterwards.
+// stallWatch gives up a start that hangs. A system call on a frozen disk never returns, so the watch does not rely on
+// the runner's goroutine: it reports the attempt by itself, and keeps its program from starting afterwards.
 type stallWatch struct {
 	ctx    context.Context // ends when the start is given up
 	cancel context.CancelCauseFunc
@@ -77,7 +77,8 @@ func (w *stallWatch) pause() (resume func()) {
 	return func() { w.watch(true) }
 }
 
-// pauseAndProbe is like pause for a step that would hang with the disk. It calls probe after each probeEvery, and watches that instead.
+// pauseAndProbe is like pause for a step that would hang with the disk. It calls probe after each probeEvery, and
+// watches that instead.
 func (w *stallWatch) pauseAndProbe(probe func()) (resume func()) {
 	w.watch(false)
 	ctx, cancel := context.WithCancel(w.ctx)

@@ -90,8 +90,8 @@ func (s *uploader) collect(interrupt context.Context) (task.Outputs, error) {
 // if the object store did not accept the files in time, and not all of them could be kept on the disk either.
 func (s *uploader) try(interrupt, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	c := s.collection
-	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, Silence: collectTimeout,
-		Bytes: c.assigned.Spec.OutputsLimit(), Room: c.output.spool.TarRoom()}
+	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, ReadTimeout: collectTimeout,
+		Bytes: c.assigned.Spec.OutputsLimit(), FallbackBytes: c.output.spool.TarRoom()}
 	stored, final, err := s.Files(uploading, job)
 	switch {
 	case err == nil || c.life.abandoned():
@@ -114,7 +114,7 @@ func (s *uploader) try(interrupt, uploading context.Context) (kept task.Outputs,
 	}
 	stalled = true
 	if !final && interrupt.Err() == nil {
-		job.Room = 0
+		job.FallbackBytes = 0
 		stored, _, err := s.Files(uploading, job)
 		if err == nil {
 			return stored, false, nil

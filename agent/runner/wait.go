@@ -117,7 +117,7 @@ func (w *waiter) programEnded(e waitResult) error {
 	if e.exit.Interrupted == "" {
 		w.container.state = ended
 	}
-	if e.exit.Lapsed {
+	if e.exit.LeaseExpired {
 		w.cfg.Lease.Lapse(w.assigned.ID)
 		w.life.abandon(lease.ErrLapsed)
 		return lease.ErrLapsed

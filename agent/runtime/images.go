@@ -20,7 +20,7 @@ var ErrImageInUse = errors.New("a container uses the image")
 type ImageStore interface {
 	// Inspect looks up an image by its name. Docker would also accept an image ID as ref, but Inspect does not. Inspect
 	// returns ErrNoImage if there is no such image, and may return an *UnreadableImage.
-	Inspect(ctx context.Context, ref string) (StoredImage, error)
+	Inspect(ctx context.Context, ref string) (NodeImage, error)
 	// Load loads an archive in the format of `docker save`. It has no time limit of its own. The error is a *Failure if
 	// the engine cannot unpack the image.
 	Load(ctx context.Context, archive io.Reader) error
@@ -38,9 +38,9 @@ type ImageStore interface {
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns the names of the engine's tagged images, in the form repository:tag.
 	List(ctx context.Context) ([]string, error)
-	// Holds reports whether the engine has an image named repository@digest, for any digest. repository must be a full
-	// name, such as "docker.io/library/busybox".
-	Holds(ctx context.Context, repository string) (bool, error)
+	// HasRepository reports whether the engine has an image named repository@digest, for any digest. repository must be
+	// a full name, such as "docker.io/library/busybox".
+	HasRepository(ctx context.Context, repository string) (bool, error)
 	// Remove removes a reference, which is repository@digest or a tag. It returns ErrNoImage if the engine does not
 	// have the reference, and ErrImageInUse if a container uses the image.
 	Remove(ctx context.Context, ref string) error
@@ -66,9 +66,8 @@ type PullSettings struct {
 	HTTPProxy, HTTPSProxy, NoProxy string
 }
 
-// StoredImage describes an image that this node has, from any source. It is not limited to what the documentation calls
-// a "stored image", which is an image kept in the cluster.
-type StoredImage struct {
+// NodeImage describes an image that this node has, from any source.
+type NodeImage struct {
 	ID       string
 	Platform string // Platform has the form "linux/amd64".
 	Bytes    int64  // Bytes is the size on disk, including layers that are shared with other images.

@@ -307,14 +307,14 @@ type Tenant interface {
 	// Cgroup returns the container's cgroup directory, which can be passed to the functions of package cgroup. It
 	// returns "" if the directory is unknown.
 	Cgroup() string
-	// Tell stores the reason why processes of the container are about to be killed. why is a sentence for the task's
+	// Warn stores the reason why processes of the container are about to be killed. why is a sentence for the task's
 	// owner. It appears in Exit.Shortage, and in the results of the commands that are running in the container.
-	Tell(why string) error
-	// WasTold reports whether this process or an earlier agent process has called Tell.
-	WasTold() bool
-	// HoldPids lowers the container's limit on processes and threads to the given number. PID 1 and its threads count
-	// against the limit. HoldPids(0) restores the original limit.
-	HoldPids(most int64) error
+	Warn(why string) error
+	// WasWarned reports whether this process or an earlier agent process has called Warn.
+	WasWarned() bool
+	// LimitPids lowers the container's limit on processes and threads to the given number. PID 1 and its threads count
+	// against the limit. LimitPids(0) restores the original limit.
+	LimitPids(most int64) error
 	// Evict begins to kill all processes, including PID 1, which frees all of the container's memory.
 	Evict()
 }
@@ -349,8 +349,8 @@ type Exit struct {
 	// RunLimit means that the program was ended because it ran longer than Timeouts.Run. The program first got its stop
 	// signal, and was killed if it still ran after the grace period (Timeouts.AfterStop).
 	RunLimit bool
-	// Lapsed means that the program was ended because the attempt's lease was not renewed in time.
-	Lapsed bool
+	// LeaseExpired means that the program was ended because the attempt's lease was not renewed in time.
+	LeaseExpired bool
 	// Repeatable means that this Exit survives an agent restart. Until the container is removed, a restarted agent that
 	// adopts it gets the same Exit from Wait. Only Usage may differ.
 	Repeatable bool
@@ -384,8 +384,8 @@ type Cause int
 
 // These are the values of Cause.
 const (
-	// Anywhere means that the fault may lie with the node, the image or the task.
-	Anywhere Cause = iota
+	// CauseUnknown means that the fault may lie with the node, the image or the task.
+	CauseUnknown Cause = iota
 	// InTaskOrImage means that the task or its image is at fault. Unless this node's copy of the image is damaged, the
 	// attempt would fail in the same way on every other node.
 	InTaskOrImage

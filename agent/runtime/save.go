@@ -6,7 +6,8 @@ import (
 	"io"
 )
 
-// Saveable is implemented by containers whose files can be saved. Saver is called after Start has returned nil, or after Adopt.
+// Saveable is implemented by containers whose files can be saved. Saver is called after Start has returned nil, or
+// after Adopt.
 type Saveable interface{ Saver() Saver }
 
 // Saver writes the files of a running container as layers of an image, in OCI's format and without compression.
@@ -21,16 +22,17 @@ type Saver interface {
 	// The layers are the lowest of Origin.Layers.
 	// The error wraps ErrCannotSave if only WriteBase can express its files.
 	WriteLayer(ctx context.Context, layers []Layer, count int, to io.Writer) (LayerSize, error)
-	// Unchanged reports whether the files are known to be those of the saved layers, or those of the container's image if there
-	// are none. It returns false if a merge of the layers would free much space. It does not pause the container.
+	// Unchanged reports whether the files are known to be those of the saved layers, or those of the container's image
+	// if there are none. It returns false if a merge of the layers would free much space. It does not pause the
+	// container.
 	Unchanged(ctx context.Context, q SaveRequest) bool
-	// WriteChanges writes what the container has changed, as it was at one moment, except for what is in the saved layers
-	// that it keeps. It writes nothing if those have everything. The processes are paused briefly, or for as long as the
-	// writer needs if the spool has no room. Stop, Kill and Remove make the call fail.
+	// WriteChanges writes what the container has changed, as it was at one moment, except for what is in the saved
+	// layers that it keeps. It writes nothing if those have everything. The processes are paused briefly, or for as
+	// long as the writer needs if the spool has no room. Stop, Kill and Remove make the call fail.
 	WriteChanges(ctx context.Context, to io.Writer, q SaveRequest) (Changes, error)
-	// Suspend is like WriteChanges, but then calls confirm while the processes are still paused. If confirm returns nil and
-	// they have not run meanwhile, Suspend calls ending, which must not use the container, and returns nil. They are
-	// then killed and never run again. After an error they go on.
+	// Suspend is like WriteChanges, but then calls confirm while the processes are still paused. If confirm returns nil
+	// and they have not run meanwhile, Suspend calls ending, which must not use the container, and returns nil. They
+	// are then killed and never run again. After an error they go on.
 	Suspend(ctx context.Context, to io.Writer, q SaveRequest, confirm func(Changes) error, ending func()) error
 }
 
@@ -41,12 +43,13 @@ type LayerSize struct {
 	Holes int64
 }
 
-// SaveRequest says what a save can build on. With the zero value, all changes are written while the container is paused.
+// SaveRequest says what a save can build on. With the zero value, all changes are written while the container is
+// paused.
 type SaveRequest struct {
-	Saved []string // the digests of the layers of an image that was saved from this container, the lowest first
-	Room  int64    // by how many unpacked bytes that image may grow
-	Quota int64    // layers are merged only as far as the new one stays within so many bytes; 0: there is no limit
-	Spool Spool    // may be nil
+	Saved     []string // the digests of the layers of an image that was saved from this container, the lowest first
+	MaxGrowth int64    // by how many unpacked bytes that image may grow
+	Quota     int64    // layers are merged only as far as the new one stays within so many bytes; 0: there is no limit
+	Spool     Spool    // may be nil
 }
 
 // Spool is an empty temporary file. Write fails if the disk has no room, and is not called again then.
@@ -57,7 +60,8 @@ type Spool interface {
 
 // Changes describes a save.
 type Changes struct {
-	// Layers are the digests of all layers above the container's image: those that are kept, and then the one that was written, if any.
+	// Layers are the digests of all layers above the container's image: those that are kept, and then the one that was
+	// written, if any.
 	Layers []string
 	// Freeze is higher for a later moment of the container, also after a restart of the agent. It is positive.
 	Freeze int64

@@ -91,7 +91,7 @@ func (s *Server) Changes(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer
 }
 
 func requestOf(q *ecsv1.SaveRequest, spool runtime.Spool) runtime.SaveRequest {
-	return runtime.SaveRequest{Saved: q.GetSavedLayers(), Room: q.GetRoom(), Quota: q.GetQuota(), Spool: spool}
+	return runtime.SaveRequest{Saved: q.GetSavedLayers(), MaxGrowth: q.GetRoom(), Quota: q.GetQuota(), Spool: spool}
 }
 
 // unchanged reports whether the save can be skipped, because the container's files have not changed since the last save

@@ -28,11 +28,11 @@ type Files struct {
 	From  collect.Source
 	Paths []string
 	Bytes int64 // Bytes is the maximum size of the tar in which the files are uploaded.
-	// Silence is how long the upload waits for more data from the container before it is cancelled.
-	Silence time.Duration
-	// Room is how many bytes the node could keep on its own disk as a fallback if the upload fails. A larger tar has no
-	// fallback, so its upload waits up to noFallbackTimeout for the object store to recover.
-	Room int64
+	// ReadTimeout is how long the upload waits for more data from the container before it is cancelled.
+	ReadTimeout time.Duration
+	// FallbackBytes is how many bytes the node could keep on its own disk as a fallback if the upload fails. A larger
+	// tar has no fallback, so its upload waits up to noFallbackTimeout for the object store to recover.
+	FallbackBytes int64
 }
 
 // Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
@@ -40,7 +40,7 @@ type Files struct {
 //
 // After an error, final is true if the caller should not retry. There are two such cases:
 //   - The object store is unusable.
-//   - The tar is larger than f.Room, so the upload has already used the long noFallbackTimeout.
+//   - The tar is larger than f.FallbackBytes, so the upload has already used the long noFallbackTimeout.
 func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
@@ -67,11 +67,11 @@ func (a *Attempt) tryFiles(ctx context.Context, f Files,
 	// The Writer gets ctx instead of readCtx, which is cancelled when reading the files times out. collect.Outputs may
 	// still need to write the end of the tar after that timeout.
 	to := &sink{manyFilesSlot: slot, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0),
-		fallbackBytes: f.Room, readTimeout: f.Silence}
+		fallbackBytes: f.FallbackBytes, readTimeout: f.ReadTimeout}
 	defer to.to.Discard()
 	readCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	to.readTimer = time.AfterFunc(f.Silence, func() { cancel(collect.ErrTimeout) })
+	to.readTimer = time.AfterFunc(f.ReadTimeout, func() { cancel(collect.ErrTimeout) })
 	defer to.readTimer.Stop()
 	limits := collect.Limits{Bytes: f.Bytes, Entries: task.MaxStoredEntries}
 	if stored, err = collect.Outputs(readCtx, f.From, f.Paths, to, limits); err == nil {
@@ -94,9 +94,9 @@ type manyFilesSlot struct {
 	held  bool
 }
 
-// Crowded takes a slot without waiting, or returns errNoSlot if none is available. It implements collect.CrowdSink, and
-// is called when the upload exceeds task.MaxOutputsEntries files.
-func (s *manyFilesSlot) Crowded() error {
+// OnManyEntries takes a slot without waiting, or returns errNoSlot if none is available. It implements
+// collect.ManyEntriesSink, and is called when the upload exceeds task.MaxOutputsEntries files.
+func (s *manyFilesSlot) OnManyEntries() error {
 	if s.held = s.held || s.pool.Take(s.owner, 1); !s.held {
 		return errNoSlot
 	}

@@ -32,7 +32,8 @@ func withFiles(t *testing.T, n int) Files {
 			t.Fatal(err)
 		}
 	}
-	return Files{From: container(data.Bytes()), Paths: []string{"/out"}, Bytes: 1 << 30, Silence: time.Minute, Room: 1 << 30}
+	return Files{From: container(data.Bytes()), Paths: []string{"/out"}, Bytes: 1 << 30,
+		ReadTimeout: time.Minute, FallbackBytes: 1 << 30}
 }
 
 func TestVeryManyFilesWaitOnlyForThoseOfTheirOwner(t *testing.T) {
@@ -55,7 +56,7 @@ func TestVeryManyFilesWaitOnlyForThoseOfTheirOwner(t *testing.T) {
 		held := s.manyFilesPool.Used()
 		further, small, other := upload("greedy", many), upload("greedy", few),
 			&manyFilesSlot{pool: s.manyFilesPool, owner: "other"}
-		if err := other.Crowded(); err != nil {
+		if err := other.OnManyEntries(); err != nil {
 			t.Errorf("another owner gets no turn: %v", err)
 		}
 		other.release()

@@ -124,7 +124,8 @@ func (a *Attempt) IncludeShortStreams() { a.short.Store(true) }
 // store has failed or the context of Begin ends. It then changes the result to say what the store has, and why it lacks
 // the rest. whole is false if a stream is shorter than it would be with a store that works.
 //
-// Before it gives up on a stream, it asks persist whether to try again, and tells it whether the spool has all of the stream.
+// Before it gives up on a stream, it asks persist whether to try again, and tells it whether the spool has all of the
+// stream.
 func (a *Attempt) Finish(r *task.Result, persist func(fitsSpool bool) bool) (whole bool) {
 	a.persist = persist
 	results := []*task.Stream{&r.Stdout, &r.Stderr}

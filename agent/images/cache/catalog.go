@@ -81,11 +81,11 @@ func splitName(name string) (repository, digest string, fromRegistry bool) {
 
 // Find returns the node's copy of an image, and records its use. It returns runtime.ErrNoImage if the node has no copy
 // whose layers the owner may use. The caller must have checked that the owner has access to the named image.
-func (c *Catalog) Find(ctx context.Context, q Query) (runtime.StoredImage, error) {
+func (c *Catalog) Find(ctx context.Context, q Query) (runtime.NodeImage, error) {
 	if q.Unpacked {
-		c.cfg.Unpacked.Retire(c.cfg.Damage.DamagedDirs()...)
+		c.cfg.Unpacked.MarkDamaged(c.cfg.Damage.DamagedDirs()...)
 		if image, ok := c.cfg.Unpacked.Find(q.Name, q.Owner, q.Ref); ok {
-			return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, nil
+			return runtime.NodeImage{ID: image.ID, Platform: image.Platform}, nil
 		}
 	}
 	// The engine alone can't say whether a loaded image is usable, because its containerd image store shows a tag
@@ -98,7 +98,7 @@ func (c *Catalog) Find(ctx context.Context, q Query) (runtime.StoredImage, error
 		c.engine.forget(tag)
 	}
 	if q.Repository() == "" {
-		return runtime.StoredImage{}, runtime.ErrNoImage
+		return runtime.NodeImage{}, runtime.ErrNoImage
 	}
 	// The engine has an image under this name only if it has pulled the image from this very repository.
 	image, err := c.cfg.Engine.Inspect(ctx, q.Name)
@@ -115,8 +115,8 @@ type Image struct {
 	// Handle identifies this copy of the image: by its id if Unpacked is set, and by its name in the engine otherwise.
 	Handle   string
 	Unpacked bool
-	// Name is repository@digest, or the task.ImageKey of a stored image. The Catalog also lists leftover layers, so that
-	// they get removed. Their Name is empty.
+	// Name is repository@digest, or the task.ImageKey of a stored image. The Catalog also lists leftover layers, so
+	// that they get removed. Their Name is empty.
 	Name  string
 	Owner string
 	// Refs lists the references with which tasks have most recently asked for the image.
@@ -162,7 +162,7 @@ func (c *Catalog) List(running map[string][]string) []Image {
 	for _, item := range c.cfg.Unpacked.List() {
 		_, deleted := c.deleted.Load(item.ID)
 		image := Image{Handle: item.ID, Unpacked: true, Name: item.Name, Owner: item.Owner, Refs: item.Refs,
-			Used: item.Used, Usable: !item.Useless, Deleted: deleted}
+			Used: item.Used, Usable: !item.Unusable, Deleted: deleted}
 		for _, part := range item.Parts {
 			image.Layers = append(image.Layers, Layer{ID: part.Dir, Bytes: max(1, part.Bytes)})
 		}

@@ -198,7 +198,7 @@ func (c *Collector) RemoveDamaged(ctx context.Context, names []string) (gone boo
 	isIntact := func(name string) bool {
 		found, err := c.catalog.cfg.Engine.Inspect(ctx, name)
 		unreadable := errors.As(err, new(*runtime.UnreadableImage))
-		return !unreadable && len(c.catalog.cfg.Damage.DamagedWith(found.ID)) == 0
+		return !unreadable && len(c.catalog.cfg.Damage.DamagedNames(found.ID)) == 0
 	}
 	c.exclusively(ctx, func() {
 		damaged := slices.DeleteFunc(c.list(), func(image Image) bool {

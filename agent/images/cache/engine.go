@@ -101,7 +101,7 @@ func (image *entry) touch(ref string) {
 }
 
 // usePulled records that a task uses an image that the engine has pulled, for the agent or for somebody else.
-func (e *engineImages) usePulled(q Query, found runtime.StoredImage) {
+func (e *engineImages) usePulled(q Query, found runtime.NodeImage) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	image := e.entries[q.Name]

@@ -162,7 +162,7 @@ func (l *Load) Overtaken() bool {
 // a stored image, it must have extended Reuse.Borrowed to each layer that the engine now knows by another digest.
 //
 // After a failure, the entry stays as incomplete, because the engine may hold a part of the image.
-func (l *Load) End(loaded *runtime.StoredImage) {
+func (l *Load) End(loaded *runtime.NodeImage) {
 	e := l.images
 	defer e.file.WriteSoon(&e.mu, e.entries)
 	e.mu.Lock()

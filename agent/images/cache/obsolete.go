@@ -15,7 +15,7 @@ const keepReplaced = 24 * time.Hour
 // engine no longer has.
 func (c *Collector) RemoveUseless(ctx context.Context) {
 	cfg := c.catalog.cfg
-	cfg.Unpacked.Retire(cfg.Damage.DamagedDirs()...)
+	cfg.Unpacked.MarkDamaged(cfg.Damage.DamagedDirs()...)
 	for _, image := range c.catalog.engine.list(nil) {
 		if image.Foreign {
 			c.catalog.confirm(ctx, image.Handle)

@@ -41,7 +41,7 @@ func withCheckedImage(t *testing.T, test func(t *testing.T, d *Detector, dirs []
 		d.Fetched("id", "name", "digest", time.Now())
 		d.ObserveStart(ctx, "id", layered{dirs: dirs}, false)
 		time.Sleep(time.Second)
-		if got := d.Examine(ctx, "id", "an earlier failure"); got != Intact {
+		if got := d.CheckAfterFailedStart(ctx, "id", "an earlier failure"); got != Intact {
 			t.Fatalf("a new image: got %d, want Intact", got)
 		}
 		time.Sleep(time.Second)
@@ -72,11 +72,11 @@ func TestAnAbortedCheckGivesUnknownAndIsNotRemembered(t *testing.T) {
 	withCheckedImage(t, func(t *testing.T, d *Detector, dirs []string) {
 		remove(t, filepath.Join(dirs[1], "program"))
 		withoutDescriptors(t, func() {
-			if got := d.Examine(t.Context(), "id", "no such program"); got != Unknown {
+			if got := d.CheckAfterFailedStart(t.Context(), "id", "no such program"); got != Unknown {
 				t.Errorf("without file descriptors: got %d, want Unknown", got)
 			}
 		})
-		if got := d.Examine(t.Context(), "id", "no such program"); got != Damaged {
+		if got := d.CheckAfterFailedStart(t.Context(), "id", "no such program"); got != Damaged {
 			t.Errorf("after the same failure, with file descriptors: got %d, want Damaged", got)
 		}
 	})
@@ -86,7 +86,7 @@ func TestAnAbortedCheckKeepsTheDamageThatItHasFound(t *testing.T) {
 	withCheckedImage(t, func(t *testing.T, d *Detector, dirs []string) {
 		remove(t, dirs[0]) // No file descriptor is needed to notice this.
 		withoutDescriptors(t, func() {
-			if got := d.Examine(t.Context(), "id", "no such program"); got != Damaged {
+			if got := d.CheckAfterFailedStart(t.Context(), "id", "no such program"); got != Damaged {
 				t.Errorf("got %d, want Damaged", got)
 			}
 		})
@@ -100,11 +100,11 @@ func TestRecheckRepeatsAnAbortedCheck(t *testing.T) {
 		withoutDescriptors(t, func() {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			if d.Recheck("id")(ctx) {
+			if d.CheckAfterFailedProgram("id")(ctx) {
 				t.Error("damage is reported although no check has found any")
 			}
 			time.Sleep(time.Second)
-			damaged = d.Recheck("id")
+			damaged = d.CheckAfterFailedProgram("id")
 			synctest.Wait()
 		})
 		if !damaged(t.Context()) {

@@ -9,11 +9,11 @@ import (
 	"ecs/internal/wait"
 )
 
-// maxCheckedFailures limits how many error messages Examine remembers for each image. Examine remembers them so that
-// the same failure to start a container does not cause a second check.
+// maxCheckedFailures limits how many error messages of failed container starts are remembered for each image. A
+// remembered error does not cause a second check of the image.
 const maxCheckedFailures = 64
 
-// retryPause is the pause before Recheck repeats a check that was aborted.
+// retryPause is the pause before CheckAfterFailedProgram repeats a check that was aborted.
 const retryPause = 500 * time.Millisecond
 
 // Condition is what a Detector knows about the files of an image.
@@ -62,11 +62,11 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 	}
 }
 
-// Examine returns the condition of an image after a container has failed to start. failure is the text of the error.
-// Examine waits for a new check of the image's layers, and returns Unknown if ctx ends first or if the check is
-// aborted, for example for lack of file descriptors. The check is skipped if the image is known to be damaged, or was
-// already checked completely after the same failure.
-func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
+// CheckAfterFailedStart returns the condition of an image after a container has failed to start. failure is the text of
+// the error. CheckAfterFailedStart waits for a new check of the image's layers, and returns Unknown if ctx ends first
+// or if the check is aborted, for example for lack of file descriptors. The check is skipped if the image is known to
+// be damaged, or was already checked completely after the same failure.
+func (d *Detector) CheckAfterFailedStart(ctx context.Context, id, failure string) Condition {
 	if d == nil {
 		return Unknown
 	}
@@ -93,16 +93,16 @@ func (d *Detector) Examine(ctx context.Context, id, failure string) Condition {
 	switch {
 	case d.damagedLocked(image):
 		return Damaged
-	case image.Layers == nil || slices.ContainsFunc(image.Layers, func(l Layer) bool { return !l.Fresh }):
+	case image.Layers == nil || slices.ContainsFunc(image.Layers, func(l Layer) bool { return !l.SummedAfterDownload }):
 		return Unknown
 	}
 	return Intact
 }
 
-// Recheck requests a check of an image for damage after a task's program has failed, unless the image has just been
-// checked. The returned function waits for the check and reports whether the image is damaged. The function repeats an
-// aborted check, and returns false if its context ends first.
-func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
+// CheckAfterFailedProgram requests a check of an image for damage after a task's program has failed, unless the image
+// has just been checked. The returned function waits for the check and reports whether the image is damaged. The
+// function repeats an aborted check, and returns false if its context ends first.
+func (d *Detector) CheckAfterFailedProgram(id string) (damaged func(context.Context) bool) {
 	if d == nil {
 		return func(context.Context) bool { return false }
 	}
@@ -113,7 +113,7 @@ func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 				return false
 			}
 			// Repeating the check is useless if the image has no earlier checksums to compare with.
-			worthRepeating := c.aborted && d.DamagedWith(id) == nil && d.Layers(id) != nil
+			worthRepeating := c.aborted && d.DamagedNames(id) == nil && d.Layers(id) != nil
 			if !worthRepeating {
 				break
 			}
@@ -122,7 +122,7 @@ func (d *Detector) Recheck(id string) (damaged func(context.Context) bool) {
 			}
 			c = d.requestRecheck(id)
 		}
-		return len(d.DamagedWith(id)) > 0
+		return len(d.DamagedNames(id)) > 0
 	}
 }
 

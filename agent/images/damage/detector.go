@@ -29,9 +29,9 @@ type Layer struct {
 	Inodes int64  `json:"inodes"`
 	// Sum is a checksum over the names, modes, sizes and modification times of the layer's files.
 	Sum uint64 `json:"sum"`
-	// Fresh is true if Sum was computed right after the layer's download. Sum then certainly describes an undamaged
-	// layer.
-	Fresh bool `json:"fresh"`
+	// SummedAfterDownload is true if Sum was computed right after the layer's download. Sum then certainly describes an
+	// undamaged layer.
+	SummedAfterDownload bool `json:"fresh"`
 }
 
 // imageRecord is what a Detector knows about one image. Its exported fields are stored on disk as JSON.
@@ -51,7 +51,8 @@ type imageRecord struct {
 	// routineDue is the earliest time for the next routine check for damage. The first container start after that time
 	// triggers the check.
 	routineDue time.Time
-	// recheckDue is the earliest time at which Detector.Recheck requests another check, after a program has failed.
+	// recheckDue is the earliest time at which Detector.CheckAfterFailedProgram requests another check, after a program
+	// has failed.
 	recheckDue time.Time
 	// pending is the check that was requested but has not begun, or nil.
 	pending *check
@@ -61,8 +62,8 @@ type imageRecord struct {
 }
 
 // Detector detects damage to the unpacked layers of the images that this agent has fetched. Its methods are safe for
-// concurrent use. ObserveStart, Examine, Recheck, IDOf and Layers may be called on a nil Detector, which behaves as if
-// it had no images.
+// concurrent use. ObserveStart, CheckAfterFailedStart, CheckAfterFailedProgram, IDOf and Layers may be called on a nil
+// Detector, which behaves as if it had no images.
 type Detector struct {
 	file *listfile.File
 	log  *slog.Logger
@@ -167,9 +168,9 @@ func (d *Detector) DamagedDirs() []string {
 	return slices.Collect(maps.Keys(d.damaged))
 }
 
-// DamagedWith returns the names of the image with the given id, and of all images that share a damaged layer with it.
+// DamagedNames returns the names of the image with the given id, and of all images that share a damaged layer with it.
 // It returns nil if the image is not known to be damaged.
-func (d *Detector) DamagedWith(id string) (names []string) {
+func (d *Detector) DamagedNames(id string) (names []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	image := d.images[id]

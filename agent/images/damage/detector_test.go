@@ -43,7 +43,7 @@ func TestTheDetectorRemembersLayersOverARestart(t *testing.T) {
 				s.Fetched("id", "name", "digest", began)
 			}
 			s.ObserveStart(ctx, s.IDOf("digest"), c, true)
-			return s.Examine(ctx, "id", "no such program")
+			return s.CheckAfterFailedStart(ctx, "id", "no such program")
 		}
 		file := filepath.Join(c.dir, "program")
 		if err := os.WriteFile(file, []byte("text"), 0o755); err != nil || examine(true) != Intact {

@@ -14,7 +14,8 @@ const (
 	//
 	//	pause = routinePause + routinePauseFactor * duration of the last check
 	routinePauseFactor = 200
-	// recheckPauseFactor limits how often failed programs cause an extra check of their image (Detector.Recheck):
+	// recheckPauseFactor limits how often failed programs cause an extra check of their image
+	// (Detector.CheckAfterFailedProgram):
 	//
 	//	pause = recheckPauseFactor * duration of the last check
 	recheckPauseFactor = 20
@@ -141,7 +142,7 @@ func (d *Detector) measureLayers(ctx context.Context, image *imageRecord, urgent
 			return layers, err
 		}
 		cameWithImage := ctime.After(image.Began.Add(-time.Second))
-		l.Fresh = cameWithImage && began.Sub(image.Ended) < freshFor
+		l.SummedAfterDownload = cameWithImage && began.Sub(image.Ended) < freshFor
 		layers = append(layers, l)
 		d.recent.Add(dir, recentLayer{l, nextRoutineDue(walkBegan)})
 	}

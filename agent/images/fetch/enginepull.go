@@ -30,9 +30,9 @@ type EnginePull struct {
 
 // PullByEngine is like Fetch for a registry that only the engine can reach. The engine reuses any layer that it has,
 // so this path does not keep one owner from running another owner's private layers.
-func (f *Fetcher) PullByEngine(ctx context.Context, o Order, p EnginePull) (runtime.StoredImage, error) {
+func (f *Fetcher) PullByEngine(ctx context.Context, o Order, p EnginePull) (runtime.NodeImage, error) {
 	o.Unpacked = false
-	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.StoredImage, int64, error) {
+	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.NodeImage, int64, error) {
 		return f.puller.fetch(ctx, o, job, p)
 	})
 }
@@ -44,7 +44,7 @@ type enginePuller struct {
 }
 
 func (e *enginePuller) fetch(ctx context.Context, o Order, job *Job, p EnginePull) (
-	image runtime.StoredImage, fetched int64, _ error) {
+	image runtime.NodeImage, fetched int64, _ error) {
 	end, err := e.turns.take(ctx, o.Owner, job)
 	if err != nil {
 		return image, 0, err

@@ -91,7 +91,7 @@ type Config struct {
 // Fetcher downloads images. It is safe for concurrent use.
 type Fetcher struct {
 	cfg      Config
-	calls    Calls[callKey, runtime.StoredImage]
+	calls    Calls[callKey, runtime.NodeImage]
 	unpacker *unpacker
 	loader   *loader
 	puller   *enginePuller
@@ -131,8 +131,8 @@ func (f *Fetcher) Close() {
 //
 // The error comes from the Source, from ctx, from the engine or from package disk, or it wraps ErrBadConfig,
 // unpack.ErrInvalid or unpack.ErrTooLarge. A *runtime.Failure means that the engine has refused the image.
-func (f *Fetcher) Fetch(ctx context.Context, o Order, source Source) (runtime.StoredImage, error) {
-	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.StoredImage, int64, error) {
+func (f *Fetcher) Fetch(ctx context.Context, o Order, source Source) (runtime.NodeImage, error) {
+	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.NodeImage, int64, error) {
 		image, bytes, err := f.try(ctx, o, job, source, false)
 		if errors.Is(err, unpack.ErrInvalid) && o.Repository() != "" {
 			// A mirror or the network may have corrupted the layer.
@@ -143,15 +143,15 @@ func (f *Fetcher) Fetch(ctx context.Context, o Order, source Source) (runtime.St
 }
 
 func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, again bool) (
-	_ runtime.StoredImage, bytes int64, _ error) {
+	_ runtime.NodeImage, bytes int64, _ error) {
 	r, err := source(ctx, again)
 	if err != nil {
-		return runtime.StoredImage{}, 0, err
+		return runtime.NodeImage{}, 0, err
 	}
 	// A stored image may have been saved from a container on this node, whose base layers the engine still has.
 	var base runtime.Origin
 	if o.Repository() == "" {
-		base = f.cfg.Unpacked.Bases.Below(o.Owner, r.contents())
+		base = f.cfg.Unpacked.Bases.FindShared(o.Owner, r.contents())
 	}
 	if o.Unpacked {
 		return f.unpacker.fetch(ctx, o, job, r, base, again)
@@ -161,9 +161,9 @@ func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, aga
 
 // share runs get, unless it already runs for an equal Order. get returns the image and the number of downloaded bytes.
 func (f *Fetcher) share(ctx context.Context, o Order,
-	get func(context.Context, *Job) (runtime.StoredImage, int64, error)) (runtime.StoredImage, error) {
+	get func(context.Context, *Job) (runtime.NodeImage, int64, error)) (runtime.NodeImage, error) {
 	key := callKey{name: o.Name, owner: o.Owner, caller: o.Caller, unpacked: o.Unpacked}
-	return f.calls.Do(ctx, key, o.Waiter, func(ctx context.Context, job *Job) (runtime.StoredImage, error) {
+	return f.calls.Do(ctx, key, o.Waiter, func(ctx context.Context, job *Job) (runtime.NodeImage, error) {
 		if image, err := f.cfg.Catalog.Find(ctx, o.Query); !errors.Is(err, runtime.ErrNoImage) {
 			return image, err // An earlier download has just finished, or the engine has failed.
 		}

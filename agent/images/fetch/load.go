@@ -54,7 +54,7 @@ func (e refusedError) Unwrap() error { return e.error }
 // fetch loads an image into the engine. It returns the image and the number of downloaded bytes. base holds those of a
 // stored image's lowest layers that the engine has from another source.
 func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin) (
-	image runtime.StoredImage, fetched int64, _ error) {
+	image runtime.NodeImage, fetched int64, _ error) {
 	engine, err := l.cfg.Engine.PullSettings(ctx)
 	if err != nil {
 		return image, 0, err
@@ -135,7 +135,7 @@ func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Orig
 }
 
 // complete sends an archive to the engine, repeatedly if a corrected archive can help, and returns the loaded image.
-func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (runtime.StoredImage, error) {
+func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (runtime.NodeImage, error) {
 	for {
 		err := l.reserveAndSend(ctx, o, job, a)
 		if err == nil || errors.Is(err, errOvertaken) {
@@ -144,10 +144,10 @@ func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (r
 		refused := errors.As(err, new(refusedError))
 		switch {
 		case ctx.Err() != nil:
-			return runtime.StoredImage{}, err
+			return runtime.NodeImage{}, err
 		case errors.Is(err, errWrongSize):
 			if err := a.correctSizes(ctx); err != nil {
-				return runtime.StoredImage{}, err
+				return runtime.NodeImage{}, err
 			}
 		case errors.Is(err, errNoStubDir):
 			a.layerDirs = ""
@@ -155,7 +155,7 @@ func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (r
 			// Somebody may have removed the layers that the archive has left out.
 			a.load.Reuse = cache.Reuse{}
 		default:
-			return runtime.StoredImage{}, err
+			return runtime.NodeImage{}, err
 		}
 	}
 	image, err := l.cfg.Engine.Inspect(context.WithoutCancel(ctx), a.load.Tag)

@@ -57,11 +57,11 @@ type missingLayer struct {
 // of downloaded bytes. If Docker has already unpacked the image's lowest layers, base lists them. If checkDigest is
 // set, the digests of the compressed layers are verified too (see Layer.source).
 func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin, checkDigest bool) (
-	_ runtime.StoredImage, fetched int64, _ error) {
+	_ runtime.NodeImage, fetched int64, _ error) {
 	began := time.Now()
 	record, err := recordOf(o, r)
 	if err != nil {
-		return runtime.StoredImage{}, 0, err
+		return runtime.NodeImage{}, 0, err
 	}
 	if len(base.Layers) > 0 && len(base.Layers)*len(base.Layers[0].Dir) <= maxBasePathBytes {
 		record.Base = base.ID
@@ -85,7 +85,7 @@ func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base 
 	for _, m := range missing {
 		m.release, err = u.locks.take(ctx, m.lockName, job)
 		if err != nil {
-			return runtime.StoredImage{}, 0, err
+			return runtime.NodeImage{}, 0, err
 		}
 		defer m.release()
 		if draft.Take(m.Wanted) {
@@ -96,13 +96,13 @@ func (u *unpacker) fetch(ctx context.Context, o Order, job *Job, r Recipe, base 
 		fetched += m.Bytes
 	}
 	if err := u.download(ctx, o, job, draft, toDownload, r.MaxUnpacked); err != nil {
-		return runtime.StoredImage{}, 0, err
+		return runtime.NodeImage{}, 0, err
 	}
 	image, err := draft.Commit(ctx, record)
 	if err == nil {
 		u.damage.Fetched(image.ID, image.ID, image.Digest, began)
 	}
-	return runtime.StoredImage{ID: image.ID, Platform: image.Platform}, fetched, err
+	return runtime.NodeImage{ID: image.ID, Platform: image.Platform}, fetched, err
 }
 
 func (m *missingLayer) finish() {

@@ -44,13 +44,13 @@ type Sink interface {
 	Reserve(n int64) bool
 }
 
-// CrowdSink is a Sink that is notified when the tar gets a very large number of entries. Building a tar with so many
-// entries takes much memory, so the sink may limit how many are built at the same time.
-type CrowdSink interface {
+// ManyEntriesSink is a Sink that is notified when the tar gets a very large number of entries. Building a tar with so
+// many entries takes much memory, so the sink may limit how many are built at the same time.
+type ManyEntriesSink interface {
 	Sink
-	// Crowded is called once, when the number of entries exceeds task.MaxOutputsEntries. If Crowded returns an error,
-	// the collection stops and fails with that error.
-	Crowded() error
+	// OnManyEntries is called once, when the number of entries exceeds task.MaxOutputsEntries. If OnManyEntries returns
+	// an error, the collection stops and fails with that error.
+	OnManyEntries() error
 }
 
 // Limits holds the maximum size of the tar in bytes and the maximum number of entries.
@@ -197,8 +197,8 @@ func (c *collector) addFrom(ctx context.Context, resolved, requested string) err
 			c.result.Truncated = true
 			return nil
 		}
-		if to, ok := c.to.(CrowdSink); ok && c.entriesRead == task.MaxOutputsEntries+1 {
-			if err := to.Crowded(); err != nil {
+		if to, ok := c.to.(ManyEntriesSink); ok && c.entriesRead == task.MaxOutputsEntries+1 {
+			if err := to.OnManyEntries(); err != nil {
 				return err
 			}
 		}

@@ -45,8 +45,8 @@ func (a *allowance) lend(pids int64) error {
 	return errors.Join(a.setPidsLocked(), a.lendMemoryLocked(initwire.MaxLentMemory))
 }
 
-// holdPids does what runtime.Tenant.HoldPids describes. Loans are added to the lower limit.
-func (a *allowance) holdPids(most int64) error {
+// limitPids does what runtime.Tenant.LimitPids describes. Loans are added to the lower limit.
+func (a *allowance) limitPids(most int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.procs.inGVisor() {

@@ -143,11 +143,11 @@ func (j *exitJudge) exitOf(ctx context.Context) (runtime.Exit, error) {
 // that a signal from outside may have caused.
 func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.Exit {
 	exit := runtime.Exit{
-		Code:     e.Code,
-		RunLimit: e.Cause == initwire.CauseRunLimit,
-		Lapsed:   e.Cause == initwire.CauseLease,
-		Run:      max(0, e.Ended-e.Started),
-		Output:   max(0, j.link.report.at-e.Ended),
+		Code:         e.Code,
+		RunLimit:     e.Cause == initwire.CauseRunLimit,
+		LeaseExpired: e.Cause == initwire.CauseLease,
+		Run:          max(0, e.Ended-e.Started),
+		Output:       max(0, j.link.report.at-e.Ended),
 	}
 	if e.StartedAt != 0 { // else the program was ended before it started
 		exit.StartedAt = time.Unix(0, int64(e.StartedAt))
@@ -186,7 +186,7 @@ func (j *exitJudge) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 	case wait.IsClosed(j.stopped):
 		return exit, nil
 	case j.link.report.at >= j.lease.end()-task.FenceAhead:
-		exit.Lapsed = true
+		exit.LeaseExpired = true
 		return exit, nil
 	case errors.Is(j.link.report.lost, errLapsed):
 		exit.Interrupted = errLapsed.Error()

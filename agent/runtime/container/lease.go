@@ -31,7 +31,7 @@ const (
 // implements it.
 type Fence interface {
 	Add(ctx context.Context, e fence.Entry) error
-	Holds(id string) time.Duration
+	ConfirmedDeadline(id string) time.Duration
 	Renew(id string, deadline time.Duration)
 	Remove(ctx context.Context, id string) error
 	Kill(ctx context.Context, id string) error
@@ -106,7 +106,7 @@ func (l *lease) updateFence(ctx context.Context) error {
 		return nil
 	}
 	end := l.end()
-	if confirmed := l.fence.Holds(l.procs.id()); end-task.OuterFenceAhead-confirmed <= fenceLag &&
+	if confirmed := l.fence.ConfirmedDeadline(l.procs.id()); end-task.OuterFenceAhead-confirmed <= fenceLag &&
 		confirmed-fence.Boottime() >= fencedFor {
 		l.renewFence(end)
 		return nil

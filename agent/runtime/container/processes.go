@@ -125,7 +125,8 @@ func (p *processes) hasMounts(pid int) bool {
 	if !p.inGVisor() {
 		return p.contains(pid) && isPID1(pid)
 	}
-	// Only the file server has mounted the container's directory. Where it has done so depends on the links in the image.
+	// Only the file server has mounted the container's directory. Where it has done so depends on the links in the
+	// image.
 	mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid)) // the process may have ended
 	return strings.Contains(string(mounts), "/"+p.dirName+" ")
 }

@@ -138,7 +138,7 @@ func (s saver) writeImage(ctx context.Context, to io.Writer, from savewriter.Sou
 func (s saver) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	return s.rest.unchanged(activityOf(s.procs, s.freezer.helper, q.Saved), func() (same bool) {
 		err := s.whileRunning(ctx, func(ctx context.Context) error {
-			same = savewriter.Container{History: s.dir.history(), Touched: dirsChangedByStart,
+			same = savewriter.Container{History: s.dir.history(), ChangedByStart: dirsChangedByStart,
 				Open: s.open}.Unchanged(ctx, q)
 			return nil
 		})

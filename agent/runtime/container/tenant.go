@@ -36,17 +36,17 @@ func (t tenant) Tunnel(ctx context.Context) (io.ReadWriteCloser, error) { return
 // Cgroup implements runtime.Tenant.
 func (t tenant) Cgroup() string { return t.c.procs.cgroup }
 
-// HoldPids implements runtime.Tenant.
-func (t tenant) HoldPids(most int64) error { return t.c.limits.holdPids(most) }
+// LimitPids implements runtime.Tenant.
+func (t tenant) LimitPids(most int64) error { return t.c.limits.limitPids(most) }
 
-// Tell implements runtime.Tenant.
-func (t tenant) Tell(why string) error {
+// Warn implements runtime.Tenant.
+func (t tenant) Warn(why string) error {
 	t.c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, why)) // under cgroup v1, frozen processes do not die
 	return t.c.dir.addShortage(why)
 }
 
-// WasTold implements runtime.Tenant.
-func (t tenant) WasTold() bool {
+// WasWarned implements runtime.Tenant.
+func (t tenant) WasWarned() bool {
 	_, at := t.c.dir.lastShortage()
 	return !at.IsZero()
 }

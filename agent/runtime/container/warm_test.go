@@ -151,7 +151,7 @@ func (f *fakeFence) Add(_ context.Context, e fence.Entry) error {
 	return f.answer
 }
 
-func (f *fakeFence) Holds(string) time.Duration { return f.holds }
+func (f *fakeFence) ConfirmedDeadline(string) time.Duration { return f.holds }
 
 func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 	bad := errors.New("bad")

@@ -31,7 +31,7 @@ func maxContainers(network string) int {
 		limit = int(min(uint64(limit), files.Cur/filesPerContainer))
 	}
 	if network != "" {
-		limit = min(limit, egress.Room(network)-reservedPorts)
+		limit = min(limit, egress.Capacity(network)-reservedPorts)
 	}
 	return max(limit, minContainers)
 }

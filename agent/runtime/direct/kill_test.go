@@ -131,7 +131,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	programs := programsOf(t, pid)
 	stop(t, pid)
 	exit, err := made.Wait(t.Context())
-	if err != nil || !exit.Lapsed || exit.Interrupted != "" {
+	if err != nil || !exit.LeaseExpired || exit.Interrupted != "" {
 		t.Errorf("got %+v, %v; want lapsed", exit, err)
 	}
 	if early := o.Deadline() - fence.Boottime(); early < 0 {

@@ -76,7 +76,10 @@ func (s *saving) checkFailedSaves() {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	s.wantError(s.whileFrozen(ctx, func() { cancel(); s.sh("true") }), context.Canceled)
-	s.wantError(s.whileFrozen(s.t.Context(), func() { s.check(s.tenant().Tell("memory is short")); s.sh("true") }), runtime.ErrSaveLater)
+	s.wantError(s.whileFrozen(s.t.Context(), func() {
+		s.check(s.tenant().Warn("memory is short"))
+		s.sh("true")
+	}), runtime.ErrSaveLater)
 	s.wantError(s.whileFrozen(s.t.Context(), func() { s.check(cgroup.Thaw(s.tenant().Cgroup())) }), runtime.ErrSaveLater)
 	s.wantError(s.whileFrozen(s.t.Context(), func() { s.adopt(); s.sh("true") }), runtime.ErrSaveLater)
 }
@@ -198,7 +201,7 @@ func (s *saving) checkLease() {
 	}))
 	finishDownloads()
 	calls.Wait()
-	if exit := s.checkEndWhileFrozen(stop); !exit.Lapsed {
+	if exit := s.checkEndWhileFrozen(stop); !exit.LeaseExpired {
 		s.t.Errorf("without renewals: got %+v, want the end of the lease", exit)
 	}
 }

@@ -304,7 +304,7 @@ func (rs *references) create(ctx context.Context, ref *reference) error {
 	}
 	ref.stopSignal = image.StopSignal
 	driverDir := filepath.Join(engine.DockerRootDir, engine.Driver)
-	ref.Reference, err = oci.Learn(state.PID, driverDir, limitsOf(ref.shape, engine.Info))
+	ref.Reference, err = oci.ReadReference(state.PID, driverDir, limitsOf(ref.shape, engine.Info))
 	if err != nil {
 		return err
 	}

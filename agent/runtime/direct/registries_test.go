@@ -9,7 +9,7 @@ import (
 	"ecs/test/fake/registry"
 )
 
-func TestHoldsFindsTheRepositoryOfAPulledImage(t *testing.T) {
+func TestHasRepositoryFindsAPulledImage(t *testing.T) {
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	reg, host := fakeRegistry(t)
@@ -19,7 +19,7 @@ func TestHoldsFindsTheRepositoryOfAPulledImage(t *testing.T) {
 	}
 	pulled, _, _ := strings.Cut(ref, "@")
 	for repository, want := range map[string]bool{pulled: true, host + "/team": false, pulled + "2": false} {
-		if got, err := r.Holds(t.Context(), repository); err != nil || got != want {
+		if got, err := r.HasRepository(t.Context(), repository); err != nil || got != want {
 			t.Errorf("%s: got %v, %v, want %v", repository, got, err, want)
 		}
 	}

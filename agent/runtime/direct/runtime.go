@@ -169,7 +169,7 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	}
 	e.MaxContainers = maxContainers(network)
 	if network != "" && e.Unfit == "" {
-		e.Unfit = r.references.crowding(egress.Room(network))
+		e.Unfit = r.references.crowding(egress.Capacity(network))
 	}
 	r.hosts.describe(facts.Info, &e)
 	e.Exec, e.Saves = r.dirs.HasHelper(), os.Geteuid() == 0

@@ -127,7 +127,8 @@ func (s *saving) save() {
 	s.check(err)
 	defer spool.Close()
 	var layer bytes.Buffer
-	changes, err := s.saver().WriteChanges(s.t.Context(), &layer, runtime.SaveRequest{Saved: s.saved, Room: 1 << 30, Spool: spool})
+	changes, err := s.saver().WriteChanges(s.t.Context(), &layer,
+		runtime.SaveRequest{Saved: s.saved, MaxGrowth: 1 << 30, Spool: spool})
 	s.check(err)
 	if s.saved = changes.Layers; layer.Len() > 0 {
 		s.changes = append(s.changes[:len(s.saved)-1], layer.Bytes())
@@ -232,7 +233,8 @@ func (s *saving) checkGenerations() {
 	}
 }
 
-// checkAgentsFilesStayOut adds a link to the last image, so that the engine mounts the agent's directory at another path.
+// checkAgentsFilesStayOut adds a link to the last image, so that the engine mounts the agent's directory at another
+// path.
 func (s *saving) checkAgentsFilesStayOut() {
 	origin, err := s.saver().Origin(s.t.Context())
 	s.check(err)

@@ -74,10 +74,10 @@ func (s *Images) inspect(ctx context.Context, name string) (found image.InspectR
 
 // Inspect implements runtime.ImageStore. It uses a cache, because a busy engine takes
 // milliseconds to answer. The engine's events invalidate the cache.
-func (s *Images) Inspect(ctx context.Context, ref string) (runtime.StoredImage, error) {
+func (s *Images) Inspect(ctx context.Context, ref string) (runtime.NodeImage, error) {
 	name, err := canonical(ref)
 	if err != nil {
-		return runtime.StoredImage{}, fmt.Errorf("inspect image: %w", err)
+		return runtime.NodeImage{}, fmt.Errorf("inspect image: %w", err)
 	}
 	s.watch.Do(s.watchEvents)
 	found, known, version := s.lookups.get(name.String())
@@ -93,15 +93,15 @@ func (s *Images) Inspect(ctx context.Context, ref string) (runtime.StoredImage, 
 }
 
 // LookUp asks the engine for an image by its canonical name, without the cache.
-func (s *Images) LookUp(ctx context.Context, name string) (runtime.StoredImage, error) {
+func (s *Images) LookUp(ctx context.Context, name string) (runtime.NodeImage, error) {
 	found, err := s.inspect(ctx, name)
 	if errdefs.IsNotFound(err) {
-		return runtime.StoredImage{}, fmt.Errorf("inspect image %s: %w", name, runtime.ErrNoImage)
+		return runtime.NodeImage{}, fmt.Errorf("inspect image %s: %w", name, runtime.ErrNoImage)
 	}
 	if err != nil {
-		return runtime.StoredImage{}, fmt.Errorf("inspect image %s: %w", name, err)
+		return runtime.NodeImage{}, fmt.Errorf("inspect image %s: %w", name, err)
 	}
-	stored := runtime.StoredImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size,
+	stored := runtime.NodeImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size,
 		Tagged: slices.ContainsFunc(found.RepoTags, isOperatorsTag), DiffIDs: found.RootFS.Layers}
 	if found.Variant != "" {
 		stored.Platform += "/" + found.Variant
@@ -138,8 +138,8 @@ func (s *Images) List(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Holds implements runtime.ImageStore.
-func (s *Images) Holds(ctx context.Context, repository string) (bool, error) {
+// HasRepository implements runtime.ImageStore.
+func (s *Images) HasRepository(ctx context.Context, repository string) (bool, error) {
 	found, err := s.listImages(ctx)
 	return slices.ContainsFunc(found, func(i image.Summary) bool {
 		return slices.ContainsFunc(i.RepoDigests, func(ref string) bool {
@@ -167,8 +167,8 @@ func isTag(ref string) bool { return ref != "<none>:<none>" && !strings.Contains
 // isOperatorsTag reports whether an entry of RepoTags is a tag that no agent has made.
 func isOperatorsTag(ref string) bool { return isTag(ref) && !task.IsStoredImage(ref) }
 
-// DropPartial frees the layers that cancelled pulls have left, which the containerd image store keeps for eight hours. Any
-// prune does that, and the filter of this one matches no image. It may make a running pull fail.
+// DropPartial frees the layers that cancelled pulls have left, which the containerd image store keeps for eight hours.
+// Any prune does that, and the filter of this one matches no image. It may make a running pull fail.
 func (s *Images) DropPartial(ctx context.Context) error {
 	return s.engine.call(ctx, "image_remove", removeImage, func(ctx context.Context) error {
 		_, err := s.engine.client.ImagesPrune(ctx, filters.NewArgs(filters.Arg("label", "ecs.no-image-has-this-label")))

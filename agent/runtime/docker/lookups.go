@@ -37,19 +37,19 @@ type lookups struct {
 }
 
 type lookup struct {
-	image  runtime.StoredImage
+	image  runtime.NodeImage
 	until  time.Time
 	wanted time.Time // when a task last needed it
 }
 
 // get also returns the version that put needs.
-func (l *lookups) get(ref string) (image runtime.StoredImage, known bool, version uint64) {
+func (l *lookups) get(ref string) (image runtime.NodeImage, known bool, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	found := l.known[ref]
 	if found == nil {
-		return runtime.StoredImage{}, false, l.version
+		return runtime.NodeImage{}, false, l.version
 	}
 	found.wanted = now
 	return found.image, now.Before(found.until), l.version
@@ -57,7 +57,7 @@ func (l *lookups) get(ref string) (image runtime.StoredImage, known bool, versio
 
 // put stores the engine's answer, unless the cache was cleared since get or wanted
 // returned version.
-func (l *lookups) put(ref string, image runtime.StoredImage, version uint64) {
+func (l *lookups) put(ref string, image runtime.NodeImage, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.listening || l.version != version {

@@ -13,7 +13,7 @@ func TestLookupsAreBelievedWhileNothingHappens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l lookups
 		known := func() bool { _, known, _ := l.get("a"); return known }
-		look := func() { _, _, v := l.get("a"); l.put("a", runtime.StoredImage{ID: "1"}, v) }
+		look := func() { _, _, v := l.get("a"); l.put("a", runtime.NodeImage{ID: "1"}, v) }
 		if look(); known() {
 			t.Error("cached without the engine's events")
 		}
@@ -27,7 +27,7 @@ func TestLookupsAreBelievedWhileNothingHappens(t *testing.T) {
 		}
 		_, _, before := l.get("a")
 		l.forget()
-		if l.put("a", runtime.StoredImage{}, before); known() {
+		if l.put("a", runtime.NodeImage{}, before); known() {
 			t.Error("cached although there was an event during the lookup")
 		}
 		look()
@@ -42,7 +42,7 @@ func TestLookupsAreBelievedWhileNothingHappens(t *testing.T) {
 		}
 		if refs, v := l.wanted(); len(refs) != 1 || refs[0] != "a" {
 			t.Errorf("to be looked up again: got %v, want a", refs)
-		} else if l.put("a", runtime.StoredImage{}, v); !known() {
+		} else if l.put("a", runtime.NodeImage{}, v); !known() {
 			t.Error("not cached after it was looked up again")
 		}
 		time.Sleep(keepWanted + time.Second)
@@ -51,7 +51,7 @@ func TestLookupsAreBelievedWhileNothingHappens(t *testing.T) {
 		}
 		for i := range 2 * maxLookups {
 			_, _, v := l.get("a")
-			l.put(fmt.Sprint(i), runtime.StoredImage{}, v)
+			l.put(fmt.Sprint(i), runtime.NodeImage{}, v)
 		}
 		if n := len(l.known); n > maxLookups {
 			t.Errorf("got %d cached lookups, want at most %d", n, maxLookups)

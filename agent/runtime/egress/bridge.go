@@ -61,8 +61,8 @@ func CheckSubnet(name string) error {
 // ErrFull means that a bridge has no port left.
 var ErrFull = fmt.Errorf("this node's network has %d containers, which is the kernel's limit; try again when some have ended", maxPorts-1)
 
-// Room returns how many containers the network with that name can have.
-func Room(name string) int {
+// Capacity returns how many containers the network with that name can have.
+func Capacity(name string) int {
 	const taken = 3 // the first and the last address, and the bridge's own
 	if b, err := findBridge(name); errors.Is(err, errSmallSubnet) {
 		return 1<<(32-b.gateway.Bits()) - taken

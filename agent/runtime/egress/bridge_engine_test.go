@@ -39,14 +39,14 @@ func ownBridge(t *testing.T, bits int) *netlink.Bridge {
 }
 
 func TestASmallSubnetHasLessRoom(t *testing.T) {
-	if got := Room(ownBridge(t, 24).Name); got != 253 {
+	if got := Capacity(ownBridge(t, 24).Name); got != 253 {
 		t.Errorf("got room for %d containers, want 253", got)
 	}
 }
 
 func TestABridgeIsFullWhenItsRoomIsUsed(t *testing.T) {
 	bridge := ownBridge(t, 16)
-	for i := range Room(bridge.Name) {
+	for i := range Capacity(bridge.Name) {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name, attrs.MasterIndex = "port"+strconv.Itoa(i), bridge.Index
 		pair := netlink.NewVeth(attrs)

@@ -181,7 +181,7 @@ func (c *container) watchLocked(after time.Duration) {
 		}
 		c.mu.Unlock()
 		if left <= 0 {
-			c.endSoon(&runtime.Exit{Code: sigkilled, Signal: "SIGKILL", Lapsed: true})
+			c.endSoon(&runtime.Exit{Code: sigkilled, Signal: "SIGKILL", LeaseExpired: true})
 		}
 	})
 }

@@ -101,9 +101,9 @@ func (c *Client) Add(ctx context.Context, e Entry) error {
 	return nil
 }
 
-// Holds returns the last deadline that the fence process has confirmed for a container. It returns 0 if the id is
-// unknown, the fence is unhealthy, or the fence has not confirmed the deadline since the client reconnected.
-func (c *Client) Holds(id string) time.Duration {
+// ConfirmedDeadline returns the last deadline that the fence process has confirmed for a container. It returns 0 if the
+// id is unknown, the fence is unhealthy, or the fence has not confirmed the deadline since the client reconnected.
+func (c *Client) ConfirmedDeadline(id string) time.Duration {
 	if c == nil {
 		return 0
 	}

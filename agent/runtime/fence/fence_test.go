@@ -59,7 +59,7 @@ func TestRenewalIsOnDiskSoon(t *testing.T) {
 	awaitOnDisk(t, dir, e)
 }
 
-func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
+func TestTheClientKnowsWhichDeadlineTheFenceHasConfirmed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	stop := startInProcess(t, dir)
@@ -68,18 +68,20 @@ func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
 	// next periodic request. With a near deadline, the renewal is sent at once.
 	for _, lasts := range []time.Duration{time.Minute, urgentWithin / 2} {
 		e := mustAdd(t, c, lasts.String(), cgrouptest.Make(t), lasts)
-		if got := c.Holds(e.ID); got != e.Deadline {
+		if got := c.ConfirmedDeadline(e.ID); got != e.Deadline {
 			t.Errorf("added for %s: holds %s, want %s", lasts, got, e.Deadline)
 		}
 		c.Renew(e.ID, e.Deadline+time.Minute)
-		await(t, "the renewal to be confirmed", func() bool { return c.Holds(e.ID) == e.Deadline+time.Minute })
+		await(t, "the renewal to be confirmed", func() bool {
+			return c.ConfirmedDeadline(e.ID) == e.Deadline+time.Minute
+		})
 	}
-	if got := c.Holds("another"); got != 0 {
+	if got := c.ConfirmedDeadline("another"); got != 0 {
 		t.Errorf("holds %s for an unknown entry", got)
 	}
 	stop()
 	await(t, "trouble", func() bool { return c.Healthy() != nil })
-	if got := c.Holds(time.Minute.String()); got != 0 {
+	if got := c.ConfirmedDeadline(time.Minute.String()); got != 0 {
 		t.Errorf("holds %s while no fence answers", got)
 	}
 }
@@ -131,20 +133,21 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 	}
 }
 
-// Holds returns the deadline that the fence has confirmed for a container. A fence that has restarted may have lost its
-// deadlines. So after a reconnection, Holds must return 0 until the fence confirms the deadline again.
-func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
+// ConfirmedDeadline returns the deadline that the fence has confirmed for a container. A fence that has restarted may
+// have lost its deadlines. So after a reconnection, ConfirmedDeadline must return 0 until the fence confirms the
+// deadline again.
+func TestANewFenceHasToConfirmADeadlineAgain(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	c.mu.entries["x"] = &clientEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, accepted: true, confirmed: time.Hour}
 	c.resume()
 	seq := awaitRequest(t, c)
 	c.handleResponse(response{}) // The fence responds to a ping, but has not confirmed the entry yet.
-	if got := c.Holds("x"); got != 0 {
+	if got := c.ConfirmedDeadline("x"); got != 0 {
 		t.Errorf("holds %s before it was added again", got)
 	}
 	c.handleResponse(response{Seq: seq})
-	if got := c.Holds("x"); got != time.Hour {
+	if got := c.ConfirmedDeadline("x"); got != time.Hour {
 		t.Errorf("holds %s after that", got)
 	}
 	c.Renew("x", time.Minute)

@@ -47,7 +47,7 @@ func adoptLosesNothing(t *testing.T, h Harness) {
 	}
 	exit := a.exit()
 	a.remove()
-	if exit.Code != 9 || exit.Interrupted != "" || exit.Lapsed {
+	if exit.Code != 9 || exit.Interrupted != "" || exit.LeaseExpired {
 		t.Errorf("got %+v, want code 9", exit)
 	}
 	if exit.Run < lines*10*time.Millisecond {
@@ -182,7 +182,7 @@ func leaseEnds(t *testing.T, h Harness) {
 			t.Errorf("known %s after the outer fence's deadline", late)
 		}
 		a.remove()
-		if !exit.Lapsed || exit.Interrupted != "" || exit.Run > 2*time.Second {
+		if !exit.LeaseExpired || exit.Interrupted != "" || exit.Run > 2*time.Second {
 			t.Errorf("alone: %v: got %+v, want lapsed", alone, exit)
 		}
 	}
@@ -199,7 +199,7 @@ func renewedLease(t *testing.T, h Harness) {
 	a.c.Renew(a.deadline()) // an earlier end is ignored
 	exit := a.exit()
 	a.remove()
-	if exit.Code != 4 || exit.Lapsed {
+	if exit.Code != 4 || exit.LeaseExpired {
 		t.Errorf("got %+v, want code 4", exit)
 	}
 }
@@ -215,7 +215,7 @@ func renewedBeforeStart(t *testing.T, h Harness) {
 	a.start()
 	exit := a.exit()
 	a.remove()
-	if exit.Code != 4 || exit.Lapsed {
+	if exit.Code != 4 || exit.LeaseExpired {
 		t.Errorf("got %+v, want code 4", exit)
 	}
 }

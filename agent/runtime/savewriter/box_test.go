@@ -126,7 +126,7 @@ func (b *box) Write(p []byte) (int, error) {
 func (b *box) ReadAt(p []byte, at int64) (int, error) { return bytes.NewReader(b.spool).ReadAt(p, at) }
 
 func (b *box) request() runtime.SaveRequest {
-	q := runtime.SaveRequest{Room: api.MaxImageBytes, Quota: b.quota, Spool: b}
+	q := runtime.SaveRequest{MaxGrowth: api.MaxImageBytes, Quota: b.quota, Spool: b}
 	if b.saved != nil {
 		q.Saved = append([]string{"base"}, b.saved...)
 	}

@@ -26,10 +26,10 @@ const (
 // Container is a running container whose files are saved repeatedly.
 type Container struct {
 	History History
-	// Touched lists the directories that change in every container merely because it starts, such as /etc. Until the
-	// container's first save, Unchanged ignores changes to their times and modes. The first save also stores the whole
-	// image, which is too costly for such a trivial change.
-	Touched []string
+	// ChangedByStart lists the directories that change in every container merely because it starts, such as /etc. Until
+	// the container's first save, Unchanged ignores changes to their times and modes. The first save also stores the
+	// whole image, which is too costly for such a trivial change.
+	ChangedByStart []string
 	// Open returns the container's files as they are mounted now. The caller closes the Source.
 	Open func(context.Context) (Source, error)
 	// Running calls the function "do" without freezing the container. The context that it passes is cancelled when the
@@ -56,7 +56,7 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	now, err := list(ctx, from, false, make(map[string]record, len(last.Listing.Files)))
 	if len(q.Saved) == 0 {
 		maps.DeleteFunc(now.Files, func(path string, r record) bool {
-			return r.Kind == mergedDir && slices.Contains(c.Touched, path)
+			return r.Kind == mergedDir && slices.Contains(c.ChangedByStart, path)
 		})
 		return err == nil && len(now.Files) == 0
 	}
@@ -147,7 +147,7 @@ func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) erro
 func (s *saving) prepare(ctx context.Context, saved []string, q runtime.SaveRequest) error {
 	awaitTick()
 	chooseLayers := func(from Source) error {
-		kept := layerUsageOf(s.old, s.now, s.delta, q.Quota).layersToKeep(q.Room)
+		kept := layerUsageOf(s.old, s.now, s.delta, q.Quota).layersToKeep(q.MaxGrowth)
 		if kept < len(s.old.Weights) {
 			s.old = s.History.read(saved[:kept])
 			s.delta = diffListings(s.old.Listing, s.now, from)

@@ -17,13 +17,14 @@ const maxBases = 256
 // The zero value is ready to use, and the methods are safe for concurrent use.
 type Bases struct {
 	mu sync.Mutex
-	// byOwner holds the base images of each owner. An image moves to the end of its list whenever it is passed to Note.
+	// byOwner holds the base images of each owner. An image moves to the end of its list whenever it is passed to
+	// Remember.
 	byOwner map[string][]runtime.Origin
 }
 
-// Note remembers the image from which a container was started. Call it when the container's files are saved. Note does
-// nothing if Docker Engine does not have the image, or if the agent cannot read the image's layers separately.
-func (b *Bases) Note(owner string, image runtime.Origin) {
+// Remember records the image from which a container was started. Call it when the container's files are saved. Remember
+// does nothing if Docker Engine does not have the image, or if the agent cannot read the image's layers separately.
+func (b *Bases) Remember(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return
 	}
@@ -46,13 +47,13 @@ func (b *Bases) Forget(id string) {
 	}
 }
 
-// Below finds the bottom layers of a wanted image that need no download, because Docker already has them. The parameter
-// contents lists the content digests of the wanted image's layers, the lowest first.
+// FindShared finds the bottom layers of a wanted image that need no download, because Docker already has them. The
+// parameter contents lists the content digests of the wanted image's layers, the lowest first.
 //
-// Below searches the images that b remembers for owner, and returns the one that shares the most bottom layers with the
-// wanted image. The result has only the shared layers, and is the zero value if no image shares any. The caller must
-// not change the result.
-func (b *Bases) Below(owner string, contents []string) (best runtime.Origin) {
+// FindShared searches the images that b remembers for owner, and returns the one that shares the most bottom layers
+// with the wanted image. The result has only the shared layers, and is the zero value if no image shares any. The
+// caller must not change the result.
+func (b *Bases) FindShared(owner string, contents []string) (best runtime.Origin) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, image := range slices.Backward(b.byOwner[owner]) {

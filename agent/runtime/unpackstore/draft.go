@@ -154,7 +154,7 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 		at := layerDir{dir: part.Dir}
 		if part.Dir == "" {
 			l := d.held[part.Content]
-			at = layerDir{dir: l.dir, inherits: l.Implies && s.inherits}
+			at = layerDir{dir: l.dir, inherits: l.HasImpliedDirs && s.inherits}
 			r.Layers[i].Dir = filepath.Base(l.dir)
 		}
 		below = slices.Insert(below, 0, at)

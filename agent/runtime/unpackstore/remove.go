@@ -24,8 +24,8 @@ type Item struct {
 	Refs []string
 	// Parts lists the item's directories in the Store, the lowest layer first.
 	Parts []Part
-	// Useless means that no new task can use the item, because the item is damaged or incomplete.
-	Useless bool
+	// Unusable means that no new task can use the item, because the item is damaged or incomplete.
+	Unusable bool
 }
 
 // Part is the directory of one layer in a Store, with its estimated size on the disk.
@@ -39,7 +39,7 @@ func (s *Store) List() (all []Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.images {
-		item := Item{Image: i.Image, Used: i.lastUsed, Refs: i.refs, Useless: !i.usable()}
+		item := Item{Image: i.Image, Used: i.lastUsed, Refs: i.refs, Unusable: !i.usable()}
 		for _, l := range i.storeLayers {
 			item.Parts = append(item.Parts, Part{l.dir, l.Bytes})
 		}
@@ -48,10 +48,10 @@ func (s *Store) List() (all []Item) {
 	for name, l := range s.layers {
 		if l.users == 0 {
 			all = append(all, Item{
-				Image:   Image{ID: name, Owner: l.Owner},
-				Used:    l.lastUsed,
-				Parts:   []Part{{l.dir, l.Bytes}},
-				Useless: !l.usable || len(l.Keys) == 0,
+				Image:    Image{ID: name, Owner: l.Owner},
+				Used:     l.lastUsed,
+				Parts:    []Part{{l.dir, l.Bytes}},
+				Unusable: !l.usable || len(l.Keys) == 0,
 			})
 		}
 	}

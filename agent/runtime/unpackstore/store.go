@@ -217,9 +217,9 @@ func (s *Store) dropKeysLocked(l *layer, drop func(key string) bool) {
 	})
 }
 
-// Retire marks layer directories as damaged. New containers then use neither these layers nor the images that contain
-// them, but running containers keep using them. A directory may belong to the Store or to Docker Engine.
-func (s *Store) Retire(dirs ...string) {
+// MarkDamaged marks layer directories as damaged. New containers then use neither these layers nor the images that
+// contain them, but running containers keep using them. A directory may belong to the Store or to Docker Engine.
+func (s *Store) MarkDamaged(dirs ...string) {
 	if len(dirs) == 0 {
 		return
 	}

@@ -78,7 +78,7 @@ func (b bench) get(owner, repository, letters, wantDownloads string) Image {
 func (b bench) tidy(want string) {
 	b.t.Helper()
 	for _, item := range b.List() {
-		if item.Useless {
+		if item.Unusable {
 			b.Remove(item.ID, false)
 		}
 	}
@@ -134,7 +134,7 @@ func TestDamagedLayersAreReplacedBesideTheirContainers(t *testing.T) {
 	b, pin := open(t, t.TempDir()), t.TempDir()+"/pin"
 	image := b.get("alice", "r/", "ab", "ab")
 	b.check(b.Pin(image.ID, pin))
-	b.Retire(filepath.Join(b.dir, image.Layers[1].Dir))
+	b.MarkDamaged(filepath.Join(b.dir, image.Layers[1].Dir))
 	b = open(t, b.dir)
 	b.get("alice", "r/", "ab", "b")
 	b.tidy("abb")

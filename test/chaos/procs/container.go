@@ -165,7 +165,8 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	if err != nil {
 		return runtime.Exit{}, fmt.Errorf("read how it ended: %w", err)
 	}
-	return runtime.Exit{Code: said.Code, Lapsed: said.Lapsed, RunLimit: said.RunLimit, StartedAt: said.Began, Run: said.Run}, nil
+	return runtime.Exit{Code: said.Code, LeaseExpired: said.Lapsed, RunLimit: said.RunLimit,
+		StartedAt: said.Began, Run: said.Run}, nil
 }
 
 // Kill implements runtime.Container.

@@ -99,7 +99,7 @@ func TestAProgramEndsAheadOfItsLease(t *testing.T) {
 	w := newWorld(t)
 	began := daemon.Boottime()
 	e := w.wait(w.start(task.FenceAhead+300*time.Millisecond, new(bytes.Buffer), "beat", "1m", "0", "0"))
-	if took := daemon.Boottime() - began; !e.Lapsed || took > 2*time.Second {
+	if took := daemon.Boottime() - began; !e.LeaseExpired || took > 2*time.Second {
 		t.Errorf("got %+v after %s, want it to end by its lease", e, took)
 	}
 }

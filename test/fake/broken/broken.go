@@ -1,5 +1,5 @@
-// Package broken makes the starts of an agent fail while its probes and heartbeats succeed. It is for agents without a real
-// engine; test/system/nodes breaks real ones.
+// Package broken makes the starts of an agent fail while its probes and heartbeats succeed. It is for agents without a
+// real engine; test/system/nodes breaks real ones.
 package broken
 
 import (
@@ -49,7 +49,7 @@ func (n Node) Ensure(ctx context.Context, q images.Request) (runtime.Image, erro
 	switch n.Fault() {
 	case HangingRegistry:
 		patience := outage.SilentFor
-		if q.Patient {
+		if q.WaitLonger {
 			patience = outage.StalledFor
 		}
 		if err := wait.Sleep(ctx, patience); err != nil {

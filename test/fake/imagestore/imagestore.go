@@ -28,18 +28,18 @@ type Store struct {
 	Settings runtime.PullSettings
 
 	mu     sync.Mutex
-	images map[string]runtime.StoredImage
+	images map[string]runtime.NodeImage
 	loads  int
 }
 
 var errNoRegistry = errors.New("this engine reaches no registry")
 
 // Put adds an image under a full name, such as "docker.io/library/busybox:1".
-func (s *Store) Put(name string, image runtime.StoredImage) {
+func (s *Store) Put(name string, image runtime.NodeImage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.images == nil {
-		s.images = make(map[string]runtime.StoredImage)
+		s.images = make(map[string]runtime.NodeImage)
 	}
 	s.images[name] = image
 }
@@ -66,13 +66,13 @@ func (s *Store) Loads() int {
 }
 
 // Inspect implements runtime.ImageStore.
-func (s *Store) Inspect(_ context.Context, name string) (runtime.StoredImage, error) {
+func (s *Store) Inspect(_ context.Context, name string) (runtime.NodeImage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if image, ok := s.images[name]; ok {
 		return image, nil
 	}
-	return runtime.StoredImage{}, runtime.ErrNoImage
+	return runtime.NodeImage{}, runtime.ErrNoImage
 }
 
 // Load implements runtime.ImageStore. Like Docker Engine (image/tarexport/load.go of moby), it does not read a layer
@@ -102,7 +102,7 @@ func (s *Store) Load(_ context.Context, archive io.Reader) error {
 			return &runtime.Failure{Outcome: task.ImageInvalid, Reason: fmt.Sprint("invalid diffID for layer ", i)}
 		}
 	}
-	s.Put(m.RepoTags[0], runtime.StoredImage{
+	s.Put(m.RepoTags[0], runtime.NodeImage{
 		ID: digestOf(files[m.Config]), Platform: config.OS + "/" + config.Architecture,
 		Bytes: 1, Tagged: true, DiffIDs: ids,
 	})
@@ -168,8 +168,8 @@ func (s *Store) List(context.Context) ([]string, error) {
 	return slices.DeleteFunc(s.Names(), func(name string) bool { return strings.Contains(name, "@") }), nil
 }
 
-// Holds implements runtime.ImageStore.
-func (s *Store) Holds(_ context.Context, repository string) (bool, error) {
+// HasRepository implements runtime.ImageStore.
+func (s *Store) HasRepository(_ context.Context, repository string) (bool, error) {
 	inRepository := func(name string) bool { return strings.HasPrefix(name, repository+"@") }
 	return slices.ContainsFunc(s.Names(), inRepository), nil
 }

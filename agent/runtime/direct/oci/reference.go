@@ -99,12 +99,12 @@ type config struct {
 	parent string
 }
 
-// Learn reads the configuration and the layers of a running Docker container, so that other containers can copy them.
-// It returns an Unsupported error if the copies would be less isolated than the original.
+// ReadReference reads the configuration and the layers of a running Docker container, so that other containers can copy
+// them. It returns an Unsupported error if the copies would be less isolated than the original.
 //
 // pid is the container's first process, and limits holds the limits that it was created with. driverDir is the
 // directory of Docker's storage driver.
-func Learn(pid int, driverDir string, limits Limits) (*Reference, error) {
+func ReadReference(pid int, driverDir string, limits Limits) (*Reference, error) {
 	// The parent of the process is containerd's shim, whose working directory contains the configuration.
 	shim := statusNumber(pid, "PPid")
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cwd/%s", shim, configFile))

@@ -139,7 +139,7 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 	if err != nil || h.Typeflag != tar.TypeDir {
 		return err
 	}
-	if x.result.Implies {
+	if x.result.HasImpliedDirs {
 		// A tar may list a directory after the files in it. makeImplied has then already created the directory and set
 		// ImpliedMark, which claims that the tar has no entry for it. Remove the wrong mark.
 		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark)
@@ -181,7 +181,7 @@ func (x *extraction) makeImplied(dir string) error {
 	if err := x.makeImplied(path.Dir(dir)); err != nil {
 		return err
 	}
-	x.result.Implies = true
+	x.result.HasImpliedDirs = true
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}

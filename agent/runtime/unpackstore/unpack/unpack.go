@@ -73,9 +73,9 @@ type Budget struct {
 type Result struct {
 	// Bytes is an estimate of the disk space that the layer takes.
 	Bytes int64 `json:"bytes"`
-	// Implies is true if the layer may contain implied directories. A directory is implied if the tar archive has files
-	// inside it, but no entry for the directory itself. Each one is marked with overlaymount.ImpliedMark.
-	Implies bool `json:"implies,omitempty"`
+	// HasImpliedDirs is true if the layer may contain implied directories. A directory is implied if the tar archive
+	// has files inside it, but no entry for the directory itself. Each one is marked with overlaymount.ImpliedMark.
+	HasImpliedDirs bool `json:"implies,omitempty"`
 }
 
 // Layer unpacks a layer into an empty directory. After an error, the directory must not be used. The errors are:
