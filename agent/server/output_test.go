@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -27,14 +28,14 @@ var tok = task.AttemptID{Task: "01t", Attempt: 2, Epoch: 9}
 func attemptMessage() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
 
 // serve starts a server for an empty spool, the store of task output. It returns the spool and a client of the server.
-func serve(t *testing.T) (*spool.Spool, rpc.OutputClient) {
+func serve(t *testing.T, options ...grpc.ServerOption) (*spool.Spool, rpc.OutputClient) {
 	t.Helper()
 	s, err := spool.Open(t.TempDir(), 1<<30, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	l := bufconn.Listen(1 << 20)
-	grpcServer := grpc.NewServer()
+	grpcServer := grpc.NewServer(options...)
 	rpc.RegisterOutputServer(grpcServer, server.New(s, nil))
 	served := make(chan error, 1)
 	go func() { served <- grpcServer.Serve(l) }()
@@ -147,16 +148,37 @@ func TestRefusalsSayWhatIsWrong(t *testing.T) {
 }
 
 func TestACallerThatLeavesEndsItsRead(t *testing.T) {
-	s, c := serve(t)
+	began, returned := make(chan struct{}), make(chan struct{})
+	observe := func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, read grpc.StreamHandler) error {
+		defer close(returned)
+		return read(service, observedStream{ServerStream: stream, received: began})
+	}
+	s, c := serve(t, grpc.StreamInterceptor(observe))
 	s.Create(tok, 1<<20)
 	ctx, cancel := context.WithCancel(t.Context())
 	stream, err := c.Read(ctx, &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stdout", Follow: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+	<-began
 	cancel()
 	if _, err := stream.Recv(); status.Code(err) != codes.Canceled {
 		t.Errorf("got %v, want Canceled", err)
 	}
-	// Despite its name, this test checks only that the client's call ends, and not that Server.Read returns.
+	select {
+	case <-returned:
+	case <-time.After(30 * time.Second):
+		t.Error("Server.Read has not returned")
+	}
+}
+
+// observedStream closes the channel received once the server has received the call's only request.
+type observedStream struct {
+	grpc.ServerStream
+	received chan struct{}
+}
+
+func (s observedStream) RecvMsg(request any) error {
+	defer close(s.received)
+	return s.ServerStream.RecvMsg(request)
 }
