@@ -177,6 +177,7 @@ func (c *collector) addFrom(ctx context.Context, resolved, requested string) err
 	}
 	defer content.Close() // An error from Close does not affect the data that has been read.
 	in := tar.NewReader(content)
+	readBefore := c.entriesRead
 	for c.entriesRead <= c.limits.Entries {
 		h, err := in.Next()
 		switch {
@@ -184,6 +185,10 @@ func (c *collector) addFrom(ctx context.Context, resolved, requested string) err
 			return nil
 		case err != nil && c.skipping && errors.Is(context.Cause(ctx), ErrTimeout):
 			c.timedOut = true
+			if c.entriesRead == readBefore {
+				// Nothing of this path has been read. The skipped file belonged to the previous path.
+				c.leaveOut(requested[1:], 0)
+			}
 			return nil
 		case err != nil:
 			return err

@@ -243,6 +243,25 @@ func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 	}
 }
 
+// The time runs out after the collector has skipped the last file of one path, and before it has read anything of the
+// next path. The result must name that next path as left out.
+func TestAPathThatWasNotReachedInTimeIsNamed(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	late := func() (io.Reader, error) {
+		return failingReader(func() error {
+			cancel(collect.ErrTimeout)
+			return ctx.Err()
+		}), nil
+	}
+	source := engine{"/o": of(tar.Header{Typeflag: tar.TypeReg, Name: "o/large", Size: 90_000}), "/p": late}
+	limits := collect.Limits{Bytes: 60_000, Entries: 9}
+	done, err := collect.Outputs(ctx, source, []string{"/o", "/p"}, &sink{space: 1 << 20}, limits)
+	want := []task.LeftOut{{Path: "/o/large", Bytes: 90_000}, {Path: "/p"}}
+	if err != nil || !slices.Equal(done.LeftOut, want) {
+		t.Errorf("got %v left out, and the error %v, want %v", done.LeftOut, err, want)
+	}
+}
+
 // failingReader is a reader whose Read calls the function and fails with the function's error.
 type failingReader func() error
 
