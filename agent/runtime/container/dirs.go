@@ -274,5 +274,9 @@ func (h Dir) removeTar() error {
 
 // Remove removes the container's record file, its directory, and its history directory. It is idempotent.
 func (h Dir) Remove() error {
+	if h.Path == "" {
+		// Only the record was found. Without Path, the history's path would be relative to the working directory.
+		return os.RemoveAll(h.record)
+	}
 	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path), os.RemoveAll(string(h.history())))
 }

@@ -153,3 +153,17 @@ func TestFindSeesChangesSinceItsListing(t *testing.T) {
 		t.Errorf("after the removal: got %v, want no record", err)
 	}
 }
+
+// A record can outlive its container's directory. Dir.Path is then empty, and must not be taken for a relative path.
+func TestRemovingARecordWithoutADirectorySparesTheWorkingDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir(historySuffix, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := (Dir{record: "1" + recordSuffix}).Remove(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(historySuffix); err != nil {
+		t.Errorf("an unrelated directory is gone: %v", err)
+	}
+}
