@@ -76,8 +76,9 @@ func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outpu
 }
 
 // collectUntilStopped copies the task's result files out of the container. The copying is cut short if the task is
-// stopped or the node leaves the cluster meanwhile. Without an object store, the files are then lost. With one,
-// uploader.collect still tries to keep them. The program's result is reported in both cases.
+// stopped or the node leaves the cluster meanwhile. Without an object store, the files are then lost. With one, the
+// upload gets a little more time, and the node's disk serves as a fallback. The program's result is reported in both
+// cases.
 func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error) {
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed

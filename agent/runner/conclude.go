@@ -105,16 +105,17 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	return result, spooled, repeatable
 }
 
-// setRetention sets how long the attempt's output stays on the node's disk. If another attempt may follow, the task's
-// record will not hold this attempt's output. setRetention then makes sure that even short output is written to the
-// disk and uploaded.
+// setRetention sets how long the attempt's output stays on the node's disk.
+//
+// Short output is normally stored only in the task's record on the control nodes, but that record holds only the last
+// attempt's output. So if another attempt may follow, setRetention has even short output written to disk and uploaded.
 func (r *Runner) setRetention(mayRetry bool) {
 	spec := &r.assigned.Spec
 	if !mayRetry {
 		r.output.entry.KeepFor(spec.Retention)
 		return
 	}
-	// The task's retention begins only when its last attempt has ended.
+	// The retention period begins only when the task's last attempt has ended, so add the time that retries may take.
 	r.output.entry.KeepFor(spec.RetriesWithin() + spec.Retention)
 	r.output.entry.KeepAsEarlier()
 	if r.upload != nil {

@@ -15,16 +15,19 @@ import (
 )
 
 const (
-	// createTimeout and startTimeout limit one call to an engine that does not answer. Only the
-	// lease limits how long a start waits in the runtime's queue.
+	// createTimeout and startTimeout limit how long Docker may take to create and to start a container. The time that a
+	// start waits in the runtime's queue does not count. That wait has no timeout of its own, but the lease and the
+	// stallWatch still apply.
 	createTimeout = time.Minute
 	startTimeout  = time.Minute
-	// After slowImage, an attempt that waits for its image no longer holds up removals, which may free the room for it.
+	// slowImage is how long an attempt that waits for its image may postpone the removal of old containers. After that
+	// time the removals go ahead, because the image may need the disk space that they free.
 	slowImage = 250 * time.Millisecond
-	// briefAttempts is how many attempts of a task give up quickly on a silent registry, which may be the fault of one
-	// node. Later attempts wait longer.
+	// briefAttempts is how many of a task's first attempts give up quickly if the registry sends no data. The problem
+	// may be limited to one node, so a retry on another node may succeed. Later attempts wait longer.
 	briefAttempts = 2
-	// unpackRate is the lowest rate, in bytes per second, at which init unpacks files on a busy disk.
+	// unpackRate is the lowest expected rate, in bytes per second, at which ecs-init unpacks a task's input files on a
+	// busy disk.
 	unpackRate = 8 << 20
 )
 
@@ -33,8 +36,8 @@ var (
 	errImageGone = errors.New("the image was removed between its pull and its use")
 )
 
-// launcher takes a new attempt as far as the start of its program. It gets the image, the files
-// and a container, and checks before each step that the attempt may continue.
+// launcher prepares a new attempt and starts its program. It gets the image, the input files and a container. Before
+// each step, it checks that the attempt may continue.
 type launcher struct {
 	Assignment
 	cfg              *Config
@@ -47,16 +50,17 @@ type launcher struct {
 	starts           *pendingStarts
 	stall            *stallWatch
 	downloads        *downloads
-	held             *atomic.Pointer[runtime.Image] // see Runner.Image
+	held             *atomic.Pointer[runtime.Image] // held publishes the attempt's image to other goroutines.
 	arrival          *files.Arrival
 	sink             runtime.Sink
 	resumeBackground func()
-	reserveMemory    func() // makes warm containers give way to this attempt
+	// reserveMemory reserves the attempt's memory. Warm containers that no longer fit on the node are then removed.
+	reserveMemory func()
 
 	image        runtime.Image
-	tar          string // the path of the task's files, if it has any
-	startTurn    func() // is called when the engine begins the start
-	startPending bool   // the attempt is counted in starts
+	tar          string // tar is the path of the tar of input files, or empty if the task has none.
+	startTurn    func() // startTurn starts the timer for startTimeout, once the start has left the runtime's queue.
+	startPending bool   // startPending is true while l.starts counts this attempt as a start in progress.
 }
 
 // launch starts the program.
@@ -74,8 +78,7 @@ func (l *launcher) launch() error {
 	return err
 }
 
-// prepareContainer gets the image, the files that the task waits for, and a warm container or
-// a new one.
+// prepareContainer gets the task's image and input files. It then takes a warm container, or creates a new one.
 func (l *launcher) prepareContainer() error {
 	if err := l.fetch(); err != nil {
 		return err
@@ -96,8 +99,9 @@ func (l *launcher) prepareContainer() error {
 	return l.create()
 }
 
-// keepPace waits for the attempt's turn, if its batch has a rate. That can take longer than a lease, so it comes
-// before the container, whose lease is only renewed from its start on.
+// keepPace waits until the rate limit of the task's batch, if any, lets the program start. It must be called before the
+// container is created. The wait can take longer than a lease, and nothing renews a container's lease until the
+// container is started.
 func (l *launcher) keepPace() error {
 	if l.AwaitTurn == nil {
 		return nil
@@ -110,7 +114,7 @@ func (l *launcher) keepPace() error {
 	return l.life.check()
 }
 
-// fetch gets the image.
+// fetch pulls the task's image into l.image. Before and after the pull, it checks that the attempt may continue.
 func (l *launcher) fetch() (err error) {
 	if err := l.life.check(); err != nil {
 		return err
@@ -155,10 +159,12 @@ func (l *launcher) pull() (runtime.Image, error) {
 	return image, nil
 }
 
-// request returns the request for the attempt's container, with the newest list of hosts and the newest headers.
+// request returns the request for creating the attempt's container. The request has the latest host allowlist and the
+// latest secret headers, both of which can change during an attempt.
 func (l *launcher) request() runtime.StartRequest {
 	headers := l.hosts.give(&l.Spec)
-	l.record.base.Spec = l.Spec // an adoption must not bring an older list back
+	// The journal gets the latest allowlist too. Otherwise a restarted agent would go back to an older one.
+	l.record.base.Spec = l.Spec
 	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Headers: headers, Image: l.image,
 		Tar: l.tar, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
 }
@@ -173,7 +179,7 @@ func (l *launcher) create() error {
 	if err != nil {
 		l.container.leftover = !isFailure(err)
 		if errors.Is(err, runtime.ErrNoImage) {
-			// This is not the task's fault: the image was removed meanwhile.
+			// The image was removed from the node after the pull, which is not the task's fault.
 			return fmt.Errorf("create the container: %w", errImageGone)
 		}
 		return fmt.Errorf("create the container: %w", err)
@@ -182,8 +188,8 @@ func (l *launcher) create() error {
 	return nil
 }
 
-// start starts the program. The time limit counts from the moment when the engine begins the
-// start.
+// start starts the program. The start may first have to wait in the runtime's queue. Its timeout, startTimeout plus the
+// time for unpacking the input files, begins only after that wait.
 func (l *launcher) start() error {
 	if err := l.life.check(); err != nil {
 		return err
@@ -192,10 +198,11 @@ func (l *launcher) start() error {
 	defer cancel(nil)
 	hung := time.AfterFunc(startTimeout, func() { cancel(errStartTime) })
 	defer hung.Stop()
-	hung.Stop() // started again when the engine begins the start
+	hung.Stop() // checkStart restarts the timer once the start has left the runtime's queue.
 	l.startTurn = func() { hung.Reset(startTimeout + l.unpackTime()) }
 	began := time.Now()
-	l.cfg.Lease.Bind(l.ID, l.container.handle.Renew) // a start may take as long as a lease
+	// Begin to renew the container's lease now, because the lease could otherwise expire during a slow start.
+	l.cfg.Lease.Bind(l.ID, l.container.handle.Renew)
 	err := l.container.handle.Start(ctx)
 	if l.startPending {
 		l.startPending = false
@@ -215,8 +222,8 @@ func (l *launcher) start() error {
 	return fmt.Errorf("start the container: %w", err)
 }
 
-// checkStart is called right before the program starts, which can be long after the start
-// was requested.
+// checkStart makes the final checks that the program may start, and records the start in the journal. The runtime calls
+// it right before the program starts, which can be long after the start was requested.
 func (l *launcher) checkStart() error {
 	if err := l.life.check(); err != nil {
 		return err
@@ -238,10 +245,12 @@ func (l *launcher) checkStart() error {
 	return l.stall.permit()
 }
 
-// takeWarm uses a warm container if the pool has one. If that fails, the attempt only
-// loses some time. An error is a *runtime.Failure.
+// takeWarm takes a warm container for the attempt, if the pool has one. If the container turns out to be unusable,
+// takeWarm returns false without an error, so that the caller creates a new one. Any error is a *runtime.Failure.
 func (l *launcher) takeWarm() (taken bool, err error) {
-	if l.Spec.Stored.Saved && l.ID.Attempt > 1 { // no other task will have the image of a resume, so it must not count as demand
+	// A resumed sandbox runs from an image of its own saved files, which no other task will use. It skips the pool,
+	// because asking for a warm container would make the pool prepare more of them for that image.
+	if l.Spec.Stored.Saved && l.ID.Attempt > 1 {
 		l.reserveMemory()
 		return false, nil
 	}
@@ -258,11 +267,12 @@ func (l *launcher) takeWarm() (taken bool, err error) {
 	handle, err := ready.Bind(ctx, l.request())
 	if f := new(runtime.Failure); errors.As(err, &f) && !errors.Is(err, runtime.ErrNoImage) {
 		if !l.cfg.Warm.Return(ready, &l.Spec, l.image.ID) {
-			if err := ready.Remove(ctx); err != nil { // the sweeper removes it later
+			// If the removal fails, the agent's periodic cleanup removes the container later.
+			if err := ready.Remove(ctx); err != nil {
 				l.log.Warn("could not remove a warm container", "err", err)
 			}
 		}
-		l.times.Warm = "" // none was used
+		l.times.Warm = "" // The attempt has not used a warm container after all.
 		return false, f
 	}
 	if err != nil {
@@ -275,7 +285,7 @@ func (l *launcher) takeWarm() (taken bool, err error) {
 	return true, nil
 }
 
-// startCold replaces a warm container that ended before the program was started.
+// startCold starts the program in a new container, after its warm container has ended before the program could start.
 func (l *launcher) startCold() error {
 	l.stall.revoke()
 	if err := l.life.check(); err != nil {
@@ -302,5 +312,6 @@ func (l *launcher) startCold() error {
 	return l.start()
 }
 
-// isFailure reports whether the runtime knows what became of the call that returned err.
+// isFailure reports whether err is a *runtime.Failure, which means that the runtime's call has certainly failed. After
+// any other error, such as a timeout, Docker may still have created or started the container.
 func isFailure(err error) bool { return errors.As(err, new(*runtime.Failure)) }

@@ -9,14 +9,14 @@ import (
 	"ecs/internal/task"
 )
 
-// The attempt has exceeded one of its task's limits.
+// These errors mean that an attempt has exceeded its task's pull timeout or run timeout.
 var (
 	errPullTime = errors.New("the image was not available in time")
 	errRunTime  = errors.New("the program exceeded its run timeout")
 )
 
-// Stopped is the reason why an attempt is stopped, and its outcome. The outcome task.Exited means
-// that the program is killed because it has written too much.
+// Stopped is an error that says why an attempt was told to stop, and which outcome to report. The outcome task.Exited
+// has a special meaning here: the program is killed because it uses too much disk space.
 type Stopped struct {
 	Outcome task.Outcome
 	Reason  string
@@ -28,7 +28,8 @@ func (s *Stopped) Error() string { return s.Reason }
 // sigkilled is the exit code of a program that SIGKILL ended.
 const sigkilled = 137
 
-// resultOf converts the end of an attempt to its result.
+// resultOf builds an attempt's result from the program's exit status and from the error, if any, that ended the
+// attempt.
 func resultOf(exit runtime.Exit, err error) *task.Result {
 	if u, ok := errors.AsType[notStartedError](err); ok {
 		result := resultOf(exit, u.error)
@@ -40,9 +41,10 @@ func resultOf(exit runtime.Exit, err error) *task.Result {
 	switch {
 	case err == nil:
 		return resultOfExit(exit)
-	case errors.As(err, &stop) && stop.Outcome == task.Exited: // it has written too much
+	// The program was to be killed for using too much disk space.
+	case errors.As(err, &stop) && stop.Outcome == task.Exited:
 		if stopExitCode(exit) != nil {
-			return resultOfExit(exit) // it had ended by itself
+			return resultOfExit(exit) // The program ended by itself before it could be killed.
 		}
 		return &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: sigkilled, Signal: "SIGKILL", Exceeded: task.ExceededDisk, Reason: stop.Reason}
 	case errors.As(err, &stop):
@@ -75,14 +77,14 @@ func resultOfExit(exit runtime.Exit) *task.Result {
 	}
 	result := &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: exit.Code, Signal: exit.Signal, Reason: exit.Shortage}
 	if exit.Usage.OOMKills > 0 && exit.Shortage == "" {
-		// The program continued and ended with its own exit code.
+		// The kernel killed one of the container's processes, but the program went on and exited by itself.
 		result.Reason = "one of its processes was killed because the container was out of memory"
 	}
 	return result
 }
 
-// stopExitCode returns the exit code of a program that ended by itself after its stop
-// signal, or nil.
+// stopExitCode returns the exit code of a program that was told to stop and then exited by itself. It returns nil if
+// the program never started, was killed or was interrupted.
 func stopExitCode(exit runtime.Exit) *int {
 	if exit.StartedAt.IsZero() || exit.Signal == "SIGKILL" || exit.Interrupted != "" || exit.LeaseExpired {
 		return nil
@@ -90,7 +92,8 @@ func stopExitCode(exit runtime.Exit) *int {
 	return &exit.Code
 }
 
-// describeLimit adds the exceeded limit to the reason.
+// describeLimit appends the length of the exceeded timeout to result.Reason, if the image pull or the program has timed
+// out.
 func describeLimit(result *task.Result, limits task.Timeouts) {
 	switch result.Outcome {
 	case task.PullTimedOut:

@@ -12,28 +12,32 @@ import (
 	"ecs/internal/wait"
 )
 
-// A start is given up after firstStall, unless other programs on its node have started in that time. Later attempts get
-// laterStall, which is above the time limits of the steps, because the task itself may be slow to start.
+// firstStall and laterStall are how long the start of an attempt may take before it counts as hanging. The time begins
+// anew whenever another program starts on the node, because that shows that the node works.
+//
+// firstStall applies to a task's first attempt, and laterStall to its retries. A retried task may simply be slow to
+// start, so laterStall is longer than createTimeout and startTimeout.
 const firstStall, laterStall = 20 * time.Second, 90 * time.Second
 
-// probeEvery is how often the disk is checked while a start waits for its image.
+// probeEvery is how often an attempt checks that the disk still responds, while the attempt waits for its image.
 const probeEvery = 5 * time.Second
 
 var errStalled = errors.New("the node's engine or disk hangs, so the container was not started")
 
-// stallWatch gives up a start that hangs. A system call on a frozen disk never returns, so the watch does not rely on
-// the runner's goroutine: it reports the attempt by itself, and keeps its program from starting afterwards.
+// stallWatch is a watchdog timer for the start of an attempt. If the start hangs, the watchdog reports the attempt to
+// the leader as interrupted, and keeps the program from starting later. The runner's goroutine cannot do this itself,
+// because it may be stuck forever in a system call on a frozen disk.
 type stallWatch struct {
-	ctx    context.Context // ends when the start is given up
+	ctx    context.Context // ctx is cancelled when the watchdog gives up on the start.
 	cancel context.CancelCauseFunc
 	limit  time.Duration
-	node   *atomic.Pointer[time.Time] // when a program has last started on the node
+	node   *atomic.Pointer[time.Time] // node holds the time of the latest program start on this node.
 	report func()
 
 	mu        sync.Mutex
 	timer     *time.Timer
 	watching  bool
-	permitted bool // the program may have started
+	permitted bool // permitted is true once permit has allowed the start, so the program may have started.
 }
 
 func newStallWatch(ctx context.Context, id task.AttemptID, node *atomic.Pointer[time.Time], report func()) *stallWatch {
@@ -71,14 +75,14 @@ func (w *stallWatch) watch(on bool) {
 	}
 }
 
-// pause stops the watch during a step that may take long and has a limit of its own.
+// pause suspends the watchdog until resume is called. It is for a step that may take long and has its own time limit.
 func (w *stallWatch) pause() (resume func()) {
 	w.watch(false)
 	return func() { w.watch(true) }
 }
 
-// pauseAndProbe is like pause for a step that would hang with the disk. It calls probe after each probeEvery, and
-// watches that instead.
+// pauseAndProbe is like pause, but still detects a frozen disk, which would block the step forever. It calls probe
+// every probeEvery to test the disk, and the watchdog runs only during those calls.
 func (w *stallWatch) pauseAndProbe(probe func()) (resume func()) {
 	w.watch(false)
 	ctx, cancel := context.WithCancel(w.ctx)
@@ -99,7 +103,8 @@ func (w *stallWatch) pauseAndProbe(probe func()) (resume func()) {
 	}
 }
 
-// permit lets the program start, unless the start was given up.
+// permit is called right before the program starts. It returns an error if the watchdog has already given up on the
+// start. Otherwise the program may start, and the watchdog no longer fires.
 func (w *stallWatch) permit() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +113,8 @@ func (w *stallWatch) permit() error {
 	return context.Cause(w.ctx)
 }
 
-// revoke takes a permit back that has certainly not been used.
+// revoke undoes a call of permit, and restarts the watchdog's timer. The caller must be certain that the program has
+// not started.
 func (w *stallWatch) revoke() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,13 +122,14 @@ func (w *stallWatch) revoke() {
 	w.timer.Reset(w.limit)
 }
 
-// end ends the watch, and reports whether the program may have started.
+// end stops the watchdog. It reports whether permit has allowed the start, in which case the program may have started.
 func (w *stallWatch) end() (permitted bool) {
 	w.watch(false)
-	return w.permitted // only the caller's goroutine sets it
+	return w.permitted // No lock is needed, because only the calling goroutine writes this field.
 }
 
-// reportStall reports a start that hangs. The leader ignores the runner's own report, if that ever comes.
+// reportStall tells the leader that an attempt was interrupted because its start hangs. If the runner recovers and
+// reports a second result for the attempt, the leader ignores that result.
 func reportStall(cfg *Config, id task.AttemptID, image runtime.Image) {
 	cfg.Health.AttemptInterrupted()
 	result := resultOf(runtime.Exit{}, notStartedError{errStalled, task.BlameNode})

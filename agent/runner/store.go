@@ -150,8 +150,8 @@ func (s *uploader) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a child context of parent that is cancelled when the duration grace has passed since the end of
-// trigger. The child then has the cause of trigger.
+// afterGrace returns a child context of parent. When trigger ends, the child lives on for the duration grace, and is
+// then cancelled with the same cause as trigger.
 func afterGrace(parent, trigger context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	unwatch := context.AfterFunc(trigger, func() {

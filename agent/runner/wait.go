@@ -13,14 +13,15 @@ import (
 )
 
 const (
-	// runningAfter is how long a program runs before the leader is told so. For a shorter
-	// program that saves a log entry.
+	// runningAfter is how long the runner waits before it tells the leader that the program is running. If the program
+	// ends sooner, only its result is reported, which saves an entry in the Raft log.
 	runningAfter = 500 * time.Millisecond
 	// drainTimeout is how long the runtime may take to report the end of a killed program.
 	drainTimeout = 10 * time.Second
-	// limitSlack is how much later than init the runner kills a program at its run limit.
+	// limitSlack is the extra time that the runner gives ecs-init to end a program that has exceeded its run timeout.
+	// After that time, the runner kills the program itself.
 	limitSlack = time.Second
-	// signalTimeout limits one try to send a stop signal.
+	// signalTimeout is the timeout for each try to send the stop signal to a program.
 	signalTimeout = 5 * time.Second
 )
 
@@ -30,14 +31,14 @@ type waitResult struct {
 	err  error
 }
 
-// waiter waits for the end of a program that runs, and brings that end about if the attempt is stopped
-// or exceeds its time limit. It belongs to the runner's goroutine.
+// waiter waits for a running program to end. It ends the program itself if the attempt is stopped or exceeds its run
+// timeout. Only the goroutine that calls Runner.Run may use a waiter.
 type waiter struct {
 	assigned         *Assignment
 	cfg              *Config
 	log              *slog.Logger
 	life             *lifetime
-	adopted          *journal.Record // see Runner
+	adopted          *journal.Record // adopted is nil unless the attempt was taken over after an agent restart.
 	container        *container
 	output           *output
 	record           *recorder
@@ -45,13 +46,14 @@ type waiter struct {
 	resumeBackground func()
 }
 
-// wait waits until the program has ended, its time limit is reached, or it is stopped or
-// abandoned.
+// wait waits for the program to end, and returns its exit status. If the run timeout passes first, or the attempt is
+// stopped or abandoned, wait ends the program and returns the reason as the error.
 func (w *waiter) wait() (runtime.Exit, error) {
 	ctx, cancel := context.WithCancel(w.life.agent)
 	defer cancel()
 	exits := make(chan waitResult, 1)
-	go func() { // all code below receives from exits
+	// This goroutine does not outlive wait, because every path below receives from exits before it returns.
+	go func() {
 		exit, err := w.container.handle.Wait(ctx)
 		exits <- waitResult{exit, err}
 	}()
@@ -67,16 +69,21 @@ func (w *waiter) wait() (runtime.Exit, error) {
 		select {
 		case e := <-exits:
 			err := w.programEnded(e)
-			if w.life.saved() { // the runtime has killed it
+			// When a sandbox is paused, the runtime saves its files and kills the container. Report that as a pause,
+			// and not as the program's own exit.
+			if w.life.saved() {
 				err = context.Cause(w.life.work)
 			}
 			return e.exit, err
 		case <-running.C:
 			w.resumeBackground()
 			w.cfg.Reporter.Running(w.assigned.ID, w.times.startedAt)
-			w.output.securing.Go(w.output.entry.Secure) // the output then survives the loss of both agent and container
+			// From now on, write all output to disk, so that it survives even if the agent and the container both die.
+			w.output.securing.Go(w.output.entry.Secure)
 		case <-limit:
-			if w.output.entry.Flow() { // the program may have ended long ago, and its last output waited for a reader
+			// The program may have ended in time, with its last output still waiting for a slow client to read it. Flow
+			// ends such a wait and then returns true. In that case, allow a little more time for the exit status.
+			if w.output.entry.Flow() {
 				limit = time.After(limitSlack)
 				continue
 			}
@@ -88,9 +95,10 @@ func (w *waiter) wait() (runtime.Exit, error) {
 	}
 }
 
-// reportAfter returns how long the program runs before the leader is told so. A program with input
-// is reported at once, because control nodes send input only when they know that it runs. So is one that
-// accepts commands, for which callers wait.
+// reportAfter returns how long to wait before telling the leader that the program is running. There is no delay in two
+// cases:
+//   - The program's stdin is open. Control nodes send input only once they know that the program is running.
+//   - The task accepts commands. Callers are waiting to send them.
 func (w *waiter) reportAfter() time.Duration {
 	if w.assigned.Spec.OpenStdin || w.assigned.Spec.Exec {
 		return 0
@@ -98,17 +106,20 @@ func (w *waiter) reportAfter() time.Duration {
 	return runningAfter
 }
 
-// limitLeft is how long the program may run before the runner ends it, in case init does
-// not do so at the run limit.
+// limitLeft returns the time until the runner kills the program for exceeding its run timeout. This is only a fallback,
+// because ecs-init normally enforces that timeout.
 func (w *waiter) limitLeft() time.Duration {
 	left := w.assigned.Spec.Timeouts.Run + w.assigned.Spec.Timeouts.AfterStop(0) + limitSlack - time.Since(w.times.startedAt)
 	if w.adopted != nil {
-		left = max(left, drainTimeout) // an adopted program may have ended long ago
+		// The program may have ended in time while the agent was down. Allow time to read its exit status, so that it
+		// is not reported as timed out.
+		left = max(left, drainTimeout)
 	}
 	return left
 }
 
-// programEnded handles an end that the runner did not cause.
+// programEnded records the end of a program that the runner has not killed. It returns an error if the exit status is
+// unknown, or if the program was killed because its lease expired.
 func (w *waiter) programEnded(e waitResult) error {
 	w.times.noteExit(e.exit)
 	if e.err != nil {
@@ -125,16 +136,17 @@ func (w *waiter) programEnded(e waitResult) error {
 	return nil
 }
 
-// endProgram ends the program and waits for the rest of its output.
+// endProgram stops or kills the program, and waits for the rest of its output. The parameter why is the reason for
+// ending it. giveUp cancels the call of Container.Wait whose result arrives on exits.
 func (w *waiter) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, why error) runtime.Exit {
 	w.record.writeStop(why, w.life.killAt.Load())
 	w.output.entry.Flow()
 	e, over := w.awaitStopped(exits, why)
 	if errors.Is(why, errLeaving) {
-		w.life.abandon(why) // the task is run elsewhere
+		w.life.abandon(why) // No result is reported, so the leader can run the task on another node.
 	}
 	if over {
-		_ = w.programEnded(e) // the attempt has its outcome
+		_ = w.programEnded(e) // The error is ignored, because the reason for the stop decides the outcome.
 		w.container.ensureEndedSoon(w.life.agent)
 		return e.exit
 	}
@@ -155,15 +167,16 @@ func (w *waiter) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, 
 	return e.exit
 }
 
-// awaitStopped sends the program its stop signal, and waits until it ends or its grace
-// period is over. At its run limit init has done that already.
+// awaitStopped sends the program its stop signal, and waits until the program ends or its grace period has passed. The
+// result over is true if the program has ended. After a run timeout, awaitStopped returns at once, because ecs-init has
+// already sent the signal and waited.
 func (w *waiter) awaitStopped(exits <-chan waitResult, why error) (e waitResult, over bool) {
 	killAt := w.life.killAt.Load()
 	if killAt == nil || errors.Is(why, errRunTime) {
 		return waitResult{}, false
 	}
-	// An earlier process has sent the signal right after it had written its record. A second
-	// signal makes many programs abort their clean-up.
+	// If the journal already records a stop, the agent sent the signal before it restarted. The signal is not repeated,
+	// because a second signal makes many programs abort their cleanup.
 	sent := w.adopted != nil && w.adopted.Stop != nil
 	pauses := retryPauses()
 	limit, again := time.NewTimer(time.Until(*killAt)), time.NewTimer(0)

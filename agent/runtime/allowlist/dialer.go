@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// dialTimeout is how long the agent waits for a connection to a host's last address.
+	// dialTimeout is how long the agent waits for a connection when the host has no further address to try.
 	dialTimeout = 30 * time.Second
 	// nextAddressAfter is how long the agent waits for a connection to one address of a host before it tries the next.
 	nextAddressAfter = 2 * time.Second
@@ -70,9 +70,9 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.dnsCache.resolve(ctx, t.name)
 	default:
-		// dialedIP can be trusted here. On ports other than 80 and 443, t.name does not come from the program, but from
-		// an earlier lookup by the agent that returned dialedIP. The agent uses dialedIP even if the name no longer
-		// resolves to it, because that is the server that the program wants.
+		// On ports other than 80 and 443, dialedIP can be trusted. The program sends no host name there, so t.name is
+		// known only because one of the agent's own lookups has returned dialedIP for that name. The agent dials
+		// dialedIP even if the name no longer resolves to it, because that is the server that the program wants.
 		all = d.dnsCache.cached(t.name).addresses
 		if !slices.Contains(all, dialedIP) {
 			return []netip.Addr{dialedIP}, nil
@@ -91,11 +91,11 @@ func (d *dialer) connect(ctx context.Context, programConn *side, t target) (*ups
 	return d.dialFirst(ctx, programConn, t, addresses)
 }
 
-// connectByName connects to the host of an intercepted TLS connection, once the rate limits allow another handshake. It
-// differs from connect in two ways:
+// connectByName connects to the host of a TLS connection that the agent decrypts, once the rate limits allow another
+// handshake. It differs from connect in two ways:
 //   - It always looks up the host name, and ignores the IP address that the program has dialed.
-//   - The allowlist may allow the host by IP address instead of by name, as the entry "*" does. The method dial checks
-//     each address against the allowlist.
+//   - It does not require the allowlist to allow the host by name. An entry that allows the host's IP address, such as
+//     "*", is enough. Each address is still checked against the allowlist when it is dialed.
 func (d *dialer) connectByName(ctx context.Context, programConn *side, t target) (*upstream, error) {
 	addresses, err := d.dnsCache.resolve(ctx, t.name)
 	if err == nil {

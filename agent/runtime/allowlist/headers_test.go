@@ -209,9 +209,9 @@ func TestChangesHoldOnOpenConnections(t *testing.T) {
 		w.wantDials(web)
 
 		missing := &task.Headers{Sum: []byte("second"), ByHost: map[string]task.HostHeaders{"good.test": {Missing: "it is gone"}}}
-		// After the cluster is restored from a backup, the leader cannot be sure which agent runs an attempt. It
-		// therefore sends only a hash (Sum) of the secret header values. Here the hash matches the values that the
-		// agent already has, so the agent keeps using them.
+		// After the cluster is restored from a backup, the leader cannot be sure which agent runs an attempt. To keep
+		// the secret header values from reaching the wrong agent, it sends only their hash (Sum). Here the hash matches
+		// the values that the agent already has, so the agent keeps using them.
 		must(0, b.SetHeaders(missing))
 		wantIn(t, answer(c.Get("https://good.test/")), "[second]")
 		missing.Sum = nil

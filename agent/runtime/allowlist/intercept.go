@@ -20,8 +20,8 @@ import (
 const (
 	// idleTimeout is how long a connection that the agent decrypts may stay open without a request.
 	idleTimeout = 5 * time.Minute
-	// A metered connection stops earning free reads once it has saved up maxFreeReads. It earns one for each KiB
-	// written, and a free read does not count towards the task's rate limit.
+	// maxFreeReads is roughly how many free reads a connection can save up. A free read does not count towards the
+	// task's rate limit. A connection earns one for each KiB written to it (see the type metered).
 	maxFreeReads = 256
 )
 

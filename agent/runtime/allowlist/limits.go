@@ -33,7 +33,7 @@ type pools struct{ connections, largeBuffers, lookups *pool }
 
 // poolsOfMachine returns the node-wide limits, sized for this machine so that:
 //   - An eighth of the agent's file descriptors stays free for its other work.
-//   - Connections use less than a quarter of the machine's memory, which is the limit in the agent's systemd unit.
+//   - Connections use less than a quarter of the machine's memory. systemd limits the whole agent to that quarter.
 //   - The sockets of one owner's tasks use at most about a sixteenth of the machine's memory. If all of the machine's
 //     TCP sockets together use more than a sixteenth, the kernel slows down every TCP connection.
 func poolsOfMachine() pools {

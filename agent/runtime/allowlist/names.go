@@ -111,8 +111,9 @@ func (n *dnsCache) lookUp(ctx context.Context, name string) (permitted []netip.A
 }
 
 func (n *dnsCache) store(name string, r lookupResult) {
-	// Once an address has maxNamesOfAddress names, only a name that is allowed on a port other than 80 and 443 may
-	// evict one. On those other ports the traffic carries no host name, so the proxy depends on n.byAddress.
+	// If an address already has maxNamesOfAddress names, a new name replaces the oldest only if the new name is allowed
+	// on a port other than 80 and 443. Such names take priority because traffic on those ports carries no host name, so
+	// the proxy can find the name only in n.byAddress.
 	allowedBeyondWeb := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()

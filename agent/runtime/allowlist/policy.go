@@ -72,8 +72,8 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// pending holds a provisional Refusal for each DNS lookup or dial in progress. The Refusal is reported only after
-	// its LastAt, which is the start of the lookup or dial plus overdueAfter.
+	// pending holds a provisional Refusal for each DNS lookup or dial in progress, in case that lookup or dial hangs.
+	// The Refusal is reported only once its time LastAt has passed, where LastAt = start time + overdueAfter.
 	pending map[*Refusal]bool
 }
 

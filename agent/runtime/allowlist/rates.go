@@ -37,9 +37,10 @@ type throttleFunc func(steps int) error
 
 type limiterKey struct {
 	owner string
-	// host is the destination for a limiter on dials. An owner's other two limiters have special values:
-	//   - The limiter on parsing steps has the zero value.
-	//   - The limiter on TLS handshakes has port 443 and no address.
+	// host selects one of the owner's limiters:
+	//   - A real address and port select the limiter on connections to that host.
+	//   - The zero value selects the limiter on parsing work (see parseStepRate).
+	//   - Port 443 without an address selects the limiter on TLS handshakes.
 	host netip.AddrPort
 }
 

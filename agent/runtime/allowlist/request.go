@@ -68,9 +68,8 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to the empty line that ends them. It returns the lines to forward as text. The
-// map values has the headers Host, Content-Length, Transfer-Encoding and Upgrade, if present, with names and values in
-// lower case.
+// fields reads headers or trailers up to the empty line that ends them. The result text holds the lines to forward. The
+// result values holds the headers Host, Content-Length, Transfer-Encoding and Upgrade, if present, in lower case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {

@@ -100,7 +100,7 @@ func (s *Service) roots() *x509.CertPool {
 }
 
 // dialTCP connects to an address. It avoids d.DialTCP, which binds the socket to a source port before it connects. The
-// kernel cannot share a bound port with connections to other hosts.
+// kernel cannot share a bound port with connections to other hosts, so the machine would run out of ports sooner.
 func dialTCP(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
 	conn, err := d.DialContext(ctx, "tcp4", to.String())
 	tcp, _ := conn.(*net.TCPConn)

@@ -100,8 +100,9 @@ func (u *upstream) endSending(err error) {
 func (u *upstream) finish(sendErr error) {
 	var discarding sync.WaitGroup
 	if sendErr == nil {
-		// Wait until the connection to the program has ended. The program may close its socket while the host stays
-		// silent. TCP keep-alives detect that case, so the wait does not hang.
+		// Wait until the connection to the program has ended. If the program closes its socket while the host stays
+		// silent, no data flows that would reveal the close. TCP keep-alives reveal it instead, so the wait does not
+		// hang.
 		u.programConn.awaitClosed()
 		u.hostConn.awaitAcked(flushTimeoutAfterClose)
 	} else {

@@ -74,12 +74,12 @@ const maxSkipBytes = 16 << 30
 // ErrTimeout means that the time for collecting the files is over. The caller of [Outputs] passes it as the cause when
 // it cancels the context.
 //
-// The call then fails, with one exception. If it was skipping a file that is too large for the tar, no file is half
-// written. The call then succeeds with the files collected so far.
+// Outputs then normally fails. But if it was skipping a file that is too large for the tar, it succeeds with the files
+// collected so far, because no file in the tar is half written.
 var ErrTimeout = errors.New("the engine did not provide them in time")
 
-// ErrSpoolFull means that the sink has run out of space before the tar has reached its size limit. The spool is the
-// disk space in which a node stores the output of tasks.
+// ErrSpoolFull means that the [Sink] has run out of space before the tar has reached its size limit. The Sink writes to
+// the spool, which is the disk space in which a node stores the output of tasks.
 var ErrSpoolFull = errors.New(
 	"the node has no space for the outputs: its spool is full, and all output in it belongs to running tasks")
 
@@ -220,9 +220,11 @@ func (c *collector) addFrom(ctx context.Context, resolved, requested string) err
 	return nil
 }
 
-// rewrite converts a header from the container into a header for the output tar. It keeps only the basic fields, and
-// moves the entry from the resolved path to the requested path. It returns nil if the entry's type is not supported, or
-// if the entry or its hard link target lies outside the resolved path.
+// rewrite converts a header from the container into a header for the output tar. requested is the path that the task
+// has asked for, and resolved is that path after following symbolic links.
+//
+// rewrite keeps only the basic fields, and renames the entry from resolved to requested. It returns nil if the entry's
+// type is not supported, or if the entry or its hard link target lies outside resolved.
 func rewrite(h *tar.Header, resolved, requested string) *tar.Header {
 	name, ok := rename(h.Name, resolved, requested)
 	if !ok {
