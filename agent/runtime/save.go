@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// Saveable is implemented by containers whose files can be saved. Saver is called after Start has returned nil, or
-// after Adopt.
+// Saveable is implemented by containers whose files can be saved. Call its method only on a container whose Start has
+// returned nil, or on one that Adopt has returned.
 type Saveable interface{ Saver() Saver }
 
 // Saver writes the files of a running container as layers of an image, in OCI's format and without compression.
@@ -16,78 +16,104 @@ type Saveable interface{ Saver() Saver }
 type Saver interface {
 	// Origin describes the image from which the container was started.
 	Origin(ctx context.Context) (Origin, error)
-	// WriteBase writes all files of that image. It is not available if Origin.Included is set.
+	// WriteBase writes all files of the image from which the container was started, as one layer. It fails if
+	// Origin.Included is set.
 	WriteBase(ctx context.Context, to io.Writer) error
-	// WriteLayer writes the last count of some layers as one, and returns the size of its files.
-	// The layers are the lowest of Origin.Layers.
-	// The error wraps ErrCannotSave if only WriteBase can express its files.
+	// WriteLayer merges consecutive layers of the container's image and writes them as one layer. It returns the disk
+	// space that this layer takes once it is unpacked.
+	//
+	// The slice layers must be a prefix of Origin.Layers, and its last count elements are merged. For example, with the
+	// layers [a, b, c] and a count of 2, the result replaces b and c.
+	//
+	// The error wraps ErrCannotSave if the files depend on another layer in a way that a tar cannot express. The caller
+	// can then use WriteBase instead.
 	WriteLayer(ctx context.Context, layers []Layer, count int, to io.Writer) (LayerSize, error)
-	// Unchanged reports whether the files are known to be those of the saved layers, or those of the container's image
-	// if there are none. It returns false if a merge of the layers would free much space. It does not pause the
-	// container.
+	// Unchanged reports whether a save can be skipped because the container's files are known to match q.Saved. If
+	// q.Saved is empty, the files must match the container's image instead. Even if the files match, Unchanged returns
+	// false when merging the saved layers would free much space. It does not pause the container.
 	Unchanged(ctx context.Context, q SaveRequest) bool
-	// WriteChanges writes what the container has changed, as it was at one moment, except for what is in the saved
-	// layers that it keeps. It writes nothing if those have everything. The processes are paused briefly, or for as
-	// long as the writer needs if the spool has no room. Stop, Kill and Remove make the call fail.
+	// WriteChanges writes the container's changed files as one layer, which shows them as they were at one moment. The
+	// new layer goes on top of the layers from earlier saves that WriteChanges decides to keep. If the kept layers
+	// already hold all changes, nothing is written.
+	//
+	// The container's processes are paused briefly. If q.Spool has no room, they stay paused until the whole layer is
+	// written. Stopping, killing or removing the container makes the call fail.
 	WriteChanges(ctx context.Context, to io.Writer, q SaveRequest) (Changes, error)
-	// Suspend is like WriteChanges, but then calls confirm while the processes are still paused. If confirm returns nil
-	// and they have not run meanwhile, Suspend calls ending, which must not use the container, and returns nil. They
-	// are then killed and never run again. After an error they go on.
+	// Suspend saves the container's files and then ends the container. It takes these steps:
+	//  1. Pause the container's processes, and write the changes as WriteChanges does.
+	//  2. Call confirm while the processes are still paused.
+	//  3. If confirm returns nil and the processes have stayed paused, call ending, which must not use the container.
+	//
+	// After step 3, Suspend returns nil, and the processes are killed without running again. If Suspend returns an
+	// error, the processes resume.
 	Suspend(ctx context.Context, to io.Writer, q SaveRequest, confirm func(Changes) error, ending func()) error
 }
 
 // LayerSize estimates the disk space of an unpacked layer, in bytes.
 type LayerSize struct {
 	Data int64
-	// Holes is the additional space on a node that fills the holes of sparse files.
+	// Holes is the total size of the holes in sparse files. A node that cannot keep files sparse needs this much space
+	// in addition to Data.
 	Holes int64
 }
 
-// SaveRequest says what a save can build on. With the zero value, all changes are written while the container is
-// paused.
+// SaveRequest holds the parameters of a save. With the zero value, the save reuses no earlier layers, and keeps the
+// container paused while it writes all changes.
 type SaveRequest struct {
-	Saved     []string // the digests of the layers of an image that was saved from this container, the lowest first
-	MaxGrowth int64    // by how many unpacked bytes that image may grow
-	Quota     int64    // layers are merged only as far as the new one stays within so many bytes; 0: there is no limit
-	Spool     Spool    // may be nil
+	// Saved lists the layer digests of an image that was saved from this container earlier, the lowest layer first.
+	Saved []string
+	// MaxGrowth is the number of bytes by which the unpacked image may grow, compared with the image in Saved.
+	MaxGrowth int64
+	// Quota limits the merging of layers. The save merges earlier layers into the new layer only as long as the new
+	// layer stays within Quota bytes. Zero means no limit. The save ignores Quota if the image would otherwise grow
+	// beyond MaxGrowth or have too many layers.
+	Quota int64
+	// Spool holds copies of the changed files, so that the container can run while the layer is written. It may be nil.
+	Spool Spool
 }
 
-// Spool is an empty temporary file. Write fails if the disk has no room, and is not called again then.
+// Spool is a temporary file to which a save copies the changed files. It must be empty at first. Write fails if the
+// disk is full, and the save then makes no further call of Write.
 type Spool interface {
 	io.Writer
 	io.ReaderAt
 }
 
-// Changes describes a save.
+// Changes is the result of a save.
 type Changes struct {
-	// Layers are the digests of all layers above the container's image: those that are kept, and then the one that was
-	// written, if any.
+	// Layers lists the digests of all layers on top of the container's image. The layers that were kept from earlier
+	// saves come first. The new layer comes last, if the save has written one.
 	Layers []string
-	// Freeze is higher for a later moment of the container, also after a restart of the agent. It is positive.
+	// Freeze is a positive number that tells which of two saves of a container has the newer files. The save that
+	// paused the container later has the higher number, even if the agent has restarted in between.
 	Freeze int64
 }
 
 // Origin is the image from which a container was started.
 type Origin struct {
-	ID       string // a digest that only images with the same files have; the engine's id, if the image is the engine's
-	Platform string // "linux/amd64"
-	Config   []byte // the member "config" of its OCI configuration, as JSON
-	// Included means that the engine does not keep the container's changes apart, so WriteChanges writes all its files.
+	// ID is a digest that identifies the image: two images with the same ID have the same files. For an image that the
+	// container engine stores, ID is the engine's image id.
+	ID       string
+	Platform string // Platform has the form "linux/amd64".
+	Config   []byte // Config is the field "config" of the image's OCI configuration, as JSON.
+	// Included is true if WriteChanges writes the image's files too. That is necessary if the engine does not store the
+	// container's changes separately from the image.
 	Included bool
-	// Layers begin with the lowest. They are nil if they cannot be read one by one.
+	// Layers lists the image's layers, the lowest first. It is nil if the agent cannot read each layer separately.
 	Layers []Layer
-	// DiffIDs are the digests by which the engine knows these layers. They are nil if the image is not the engine's.
+	// DiffIDs lists the engine's digests of the image's layers. It is nil if the engine does not store the image.
 	DiffIDs []string
 }
 
 // Layer is a layer of an image that is unpacked on this node.
 type Layer struct {
-	// Content is a digest that only layers with the same files have, on any node. An owner stores the layer under it.
+	// Content is a digest that identifies the layer: two layers with the same Content have the same files, even on
+	// different nodes. The cluster looks up an owner's stored layers by this digest.
 	Content string `json:"content"`
 	Dir     string `json:"dir"`
 }
 
-// The errors of a Saver. Their texts begin a message for the task's owner.
+// A Saver wraps these errors. The task's owner sees the error's text, followed by the details.
 var (
 	ErrCannotSave = errors.New("the task's files cannot be saved")
 	ErrTooLarge   = errors.New("the task's files are too large for an image")

@@ -151,7 +151,7 @@ func (s *Server) watch(ctx context.Context) error {
 					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			}
 			s.kills.Go(func() { s.keepKilling(ctx, e) })
-			// A separate goroutine writes the marker to disk, so that a slow disk does not delay the kill.
+			// Record on disk that the kill has started. A separate goroutine keeps a slow disk from delaying the kill.
 			s.kills.Go(func() { s.storeKillMarker(e) })
 		}
 	}

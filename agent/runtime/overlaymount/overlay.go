@@ -49,9 +49,9 @@ func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 			l.Options = append(l.Options, option)
 		}
 	}
-	// The option redirect_dir lets a program rename a directory that comes from the image. Programs expect that to work
-	// inside a volume, because Docker mounts volumes outside the overlay. But in a container that is started without
-	// Docker, volumes are part of the overlay.
+	// Add the option redirect_dir, which lets a program rename a directory that comes from the image. Programs expect
+	// such a rename to work inside a volume, because Docker mounts volumes outside the overlay. A container that is
+	// started without Docker has its volumes inside the overlay, so it needs the option.
 	//
 	// The kernel refuses to combine redirect_dir with userxattr, which is set if Docker runs in a user namespace.
 	if !l.UserXattr() {

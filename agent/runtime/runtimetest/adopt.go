@@ -14,8 +14,8 @@ import (
 	"ecs/internal/task"
 )
 
-// adopt adopts an attempt as its agent's next process does. Everything in the first
-// process's sink counts as stored.
+// adopt takes over the attempt's container with the runtime r, as a restarted agent does. The output resumes after the
+// bytes that a.stdout and a.stderr have already received.
 func (a *attempt) adopt(r runtime.Runtime) (*attempt, error) {
 	next := *a
 	next.h.Runtime = r
@@ -27,8 +27,8 @@ func (a *attempt) adopt(r runtime.Runtime) (*attempt, error) {
 	return &next, err
 }
 
-// adoptLosesNothing has several processes in a row adopt a program that writes all the
-// time.
+// adoptLosesNothing restarts the agent several times while a program writes continuously. It checks that each line of
+// the output arrives exactly once.
 func adoptLosesNothing(t *testing.T, h Harness) {
 	const lines, restarts = 200, 4
 	var script []string
@@ -40,7 +40,7 @@ func adoptLosesNothing(t *testing.T, h Harness) {
 	a := create(t, h, spec(h, append(script, "exit", "9")...)).start()
 	var err error
 	for range restarts {
-		time.Sleep(300 * time.Millisecond) // while the program writes
+		time.Sleep(300 * time.Millisecond) // Let the program write some more lines.
 		if a, err = a.adopt(h.Restart(t)); err != nil {
 			t.Fatalf("adopt: %v", err)
 		}
@@ -58,8 +58,9 @@ func adoptLosesNothing(t *testing.T, h Harness) {
 	}
 }
 
-// adoptAfterTheEnd also covers a process that was killed after Wait returned, but before
-// it could store the exit.
+// adoptAfterTheEnd checks that a restarted agent gets the exit status and the output of a program that has already
+// ended. In the second case, the earlier agent was killed after Wait had returned, but before it could store the
+// status.
 func adoptAfterTheEnd(t *testing.T, h Harness) {
 	for _, waited := range []bool{false, true} {
 		a := create(t, h, spec(h, "print", "out", ";", "eprint", "err", ";", "sleep", "200ms", ";", "print", "put", ";", "exit", "3"))
@@ -69,7 +70,7 @@ func adoptAfterTheEnd(t *testing.T, h Harness) {
 		}
 		next := h.Restart(t)
 		h.Runtime = next
-		time.Sleep(500 * time.Millisecond) // it ends while no agent is connected
+		time.Sleep(500 * time.Millisecond) // Let the program end before its container is adopted.
 		a, err := a.adopt(next)
 		if err != nil {
 			t.Fatalf("adopt: %v", err)
@@ -86,8 +87,8 @@ func adoptAfterTheEnd(t *testing.T, h Harness) {
 	}
 }
 
-// aShortStreamIsThereAgain has two processes in a row adopt a container whose whole
-// output an earlier one had only in memory.
+// aShortStreamIsThereAgain checks that a restarted agent can read a short output again from its first byte. An agent
+// holds such output only in memory, so a restart loses the agent's copy. The test restarts the agent twice.
 func aShortStreamIsThereAgain(t *testing.T, h Harness) {
 	long := strings.Repeat("x", task.HeadBytes-len("put"))
 	for _, ended := range []bool{false, true} {
@@ -95,7 +96,7 @@ func aShortStreamIsThereAgain(t *testing.T, h Harness) {
 		a.start()
 		a.until(long)
 		if ended {
-			a.exit() // the process ends before it can store the exit
+			a.exit() // The agent learns the exit status, but is restarted before it can store the status.
 		}
 		var err error
 		for range 2 {
@@ -151,13 +152,13 @@ func nothingToAdopt(t *testing.T, h Harness) {
 	}
 }
 
-// endsIn returns a lease that ends the program d after the runtime first reads it, which
-// is right before the program starts. So the time before the start does not count.
+// endsIn returns a Deadline function for a lease that lets the program run for the duration d. The time counts from the
+// function's first call, which the runtime makes right before the program starts.
 func endsIn(h Harness, d time.Duration) func() time.Duration {
 	return sync.OnceValue(func() time.Duration { return h.Now() + d + task.FenceAhead })
 }
 
-// leaseEnds runs programs whose lease is not renewed, with and without an agent.
+// leaseEnds checks that a program is ended when its lease is not renewed, even if the agent is down at that time.
 func leaseEnds(t *testing.T, h Harness) {
 	for _, alone := range []bool{false, true} {
 		a := prepare(t, h)
@@ -169,15 +170,16 @@ func leaseEnds(t *testing.T, h Harness) {
 		if alone {
 			next := h.Restart(t)
 			h.Runtime = next
-			time.Sleep(a.deadline() - task.FenceAhead - h.Now() + 500*time.Millisecond) // the container ends by itself
+			// Wait until the program has been ended without the help of an agent.
+			time.Sleep(a.deadline() - task.FenceAhead - h.Now() + 500*time.Millisecond)
 			var err error
 			if a, err = a.adopt(next); err != nil {
 				t.Fatalf("adopt: %v", err)
 			}
 		}
 		exit := a.exit()
-		// If the program ended while no agent was running, its end becomes known only when the container is
-		// adopted. That has no deadline, so the time is not checked then.
+		// The agent must learn of the program's end before the fence would kill the container. The check is skipped if
+		// the agent was down, because the agent then learns of the end only when it adopts the container.
 		if late := h.Now() - (a.deadline() - task.OuterFenceAhead); late > 0 && !alone {
 			t.Errorf("known %s after the outer fence's deadline", late)
 		}
@@ -204,7 +206,8 @@ func renewedLease(t *testing.T, h Harness) {
 	}
 }
 
-// A start may take as long as a lease, so a renewal before it must count.
+// renewedBeforeStart checks that a call of Renew before Start extends the lease. This matters because starting a
+// container can take as long as the whole lease.
 func renewedBeforeStart(t *testing.T, h Harness) {
 	a := prepare(t, h)
 	a.deadline = endsIn(h, 2*time.Second)
@@ -237,15 +240,16 @@ func runLimit(t *testing.T, h Harness) {
 	}
 }
 
-// grace runs programs into their limit, or stops them, that handle their stop signal.
+// grace checks the grace period between the stop signal and the kill, with programs that handle the signal. The signal
+// is sent because the program reaches its time limit, or because the test calls Stop.
 func grace(t *testing.T, h Harness) {
 	const saved = "ready\ngot SIGTERM\n"
 	for _, tt := range []struct {
 		name   string
 		script []string
 		grace  time.Duration
-		stop   bool // it is stopped, and has no limit
-		adopt  bool // before it is stopped
+		stop   bool // If stop is set, the test calls Stop long before the time limit.
+		adopt  bool // If adopt is set, the agent restarts before the test calls Stop.
 		code   int
 		stdout string
 	}{

@@ -35,7 +35,8 @@ func (b *box) unpacked(layer []byte) string {
 
 func (b *box) topLayer() []byte { return b.tars[b.saved[len(b.saved)-1]] }
 
-// rewritten packs an unpacked layer again, as happens when it is stored as the base of a sandbox.
+// rewritten turns unpacked layers back into one tar. The agent does the same when a save has to store the image from
+// which a sandbox was started.
 func (b *box) rewritten(dirs ...string) []byte {
 	b.t.Helper()
 	var layer bytes.Buffer
@@ -56,7 +57,7 @@ func (b *box) extentsIn(dir string, names ...string) map[string]string {
 		text := fmt.Appendln(nil, st.Size, st.Mtim, st.Nlink)
 		for at, err := f.Seek(0, unix.SEEK_DATA); err == nil; at, err = f.Seek(at, unix.SEEK_DATA) {
 			first := make([]byte, 4)
-			_, _ = f.ReadAt(first, at) // The extent may be shorter.
+			_, _ = f.ReadAt(first, at) // The error is ignored, because fewer than 4 bytes may be left in the file.
 			text = fmt.Appendf(text, "%q from %d", first, at)
 			at, err = f.Seek(at, unix.SEEK_HOLE)
 			b.check(err)
@@ -80,7 +81,8 @@ func TestHolesStayHolesAndCostNothing(t *testing.T) {
 	}
 	names := []string{"all-hole", "at-end", "at-start", "linked", "zeros", "many"}
 	want := b.extentsIn(b.root, names...)
-	// When ext4 writes the file to the disk, it adds blocks for the list of extents. That is no change of the file.
+	// Flush the file "many" during the save. On ext4, this raises the file's block count, because the list of its
+	// extents needs blocks too. The save must not mistake that for a change of the file.
 	b.onFreeze = func() { b.check(sh(b.dir, "sync upper/many")) }
 
 	if size := b.save(); size > 13<<20 || len(b.spool) > 13<<20 {
@@ -148,7 +150,8 @@ func (b *box) lease(name string) *os.File {
 	return f
 }
 
-// hasLease reports whether the write lease on a file is intact. It is not once Linux has asked for its release.
+// hasLease reports whether f still holds its write lease (F_SETLEASE). It returns false as soon as Linux has asked the
+// holder to release the lease.
 func hasLease(f *os.File) bool {
 	kind, _ := unix.FcntlInt(f.Fd(), unix.F_GETLEASE, 0)
 	return kind == unix.F_WRLCK
@@ -199,7 +202,8 @@ func TestTheMetadataOfAUFSIsLeftOut(t *testing.T) {
 	defer root.Close()
 	wantEntries(t, Source{Root: root}, "linked")
 
-	// Deleting the directory leaves a whiteout of the same name in the container's changes.
+	// Let the container delete the image's directory ".wh..wh.plnk". This leaves a whiteout with that reserved name in
+	// the overlay's upper directory, and the save must still succeed.
 	b.check(sh(b.dir, "mkdir lower/.wh..wh.plnk; rmdir "+b.root+".wh..wh.plnk"))
 	b.save()
 }

@@ -98,7 +98,7 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 
 // addLinksAndParents adds the entries that a layer needs besides the changed files:
 //   - All hard links of each file in d, because a hard link cannot point into another layer.
-//   - overlaymount.LinksMarker, if d has any hard links.
+//   - A marker that says that the layer has hard links (overlaymount.LinksMarker), if d has any.
 //   - The parent directories of each entry, because a directory that the layer omits would lose its owner and mode.
 func (d delta) addLinksAndParents(now listing) {
 	linkGroups := map[uint64]bool{}

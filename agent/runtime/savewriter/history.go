@@ -45,12 +45,12 @@ func (h History) names() map[string]bool {
 	return names
 }
 
-// find returns the layers of an image that earlier saves of this container have written. Both image and saved hold
-// layer digests, the lowest first.
+// find picks out those layers of an image that earlier saves of this container have written. The parameter image and
+// the result saved are lists of layer digests, the lowest first.
 //
-// saved is a range of consecutive layers for which h has an index file. Among several such ranges, find picks the one
-// that ends nearest to the top of the image. complete is true if saved ends with the image's top layer, or if the image
-// has no layers.
+// The result is a range of consecutive layers for which h has an index file. Among several such ranges, find picks the
+// one that ends nearest to the top of the image. complete is true if the range ends with the image's top layer, or if
+// the image has no layers.
 func (h History) find(image []string) (saved []string, complete bool) {
 	names := h.names()
 	for end := len(image); end > 0; end-- {
@@ -63,7 +63,8 @@ func (h History) find(image []string) (saved []string, complete bool) {
 	return nil, len(image) == 0
 }
 
-// read returns the index of a stack of layers. It returns an empty index if the file is missing or damaged.
+// read loads the index file that lists the files in the given saved layers. It returns an empty index if that file is
+// missing or damaged.
 func (h History) read(layers []string) (x index) {
 	f, err := os.Open(filepath.Join(string(h), indexName(layers)))
 	if err != nil {

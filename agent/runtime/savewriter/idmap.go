@@ -42,10 +42,10 @@ func (m IDMap) inside(id uint32) int {
 
 // capabilityInside returns a file's capabilities as the container sees them.
 //
-// It converts them from revision 3 to revision 2 of Linux's format (vfs_ns_cap_data in
-// include/uapi/linux/capability.h). Linux uses revision 3 for capabilities that are set inside a user namespace. Only
-// that revision includes the host's id of the namespace's root user, which would make the capabilities ineffective on
-// another machine.
+// If capabilities are set inside a user namespace, Linux stores them together with the host's id of that namespace's
+// root user. On another machine, that id would make the capabilities ineffective. So capabilityInside removes the id if
+// it belongs to the container's root. This converts the value from revision 3 to revision 2 of Linux's format
+// (vfs_ns_cap_data in include/uapi/linux/capability.h).
 func (m IDMap) capabilityInside(value []byte) []byte {
 	const revisionAt, rootAt = 3, 20
 	isRevision3 := len(value) == rootAt+4 && value[revisionAt] == 3

@@ -16,12 +16,14 @@ import (
 // linksName is the name of the file in a History that lists the hard links of the container's image.
 const linksName = "links"
 
-// ImageLinks finds the hard links of a container's image. A change to such a file affects all its names, but the
-// overlay's upper directory need not list any of them.
+// ImageLinks finds the files that have several names (hard links) in a container's image. A save needs all these names,
+// because a write through one name can change the file under the other names too. The overlay's upper directory does
+// not list the other names, and it lists none at all if the container has since deleted the name that it wrote to.
 type ImageLinks struct {
 	// Layers lists the directories of the image's layers.
 	Layers []string
-	// Index is the index of the container's overlay, if it has one.
+	// Index is the directory in which overlayfs keeps the changed copies of files with several names. It is empty
+	// unless the overlay is mounted with index=on.
 	Index overlaymount.Index
 	// History keeps the list of the links, so that the layers are searched only once for each container.
 	History History
@@ -32,12 +34,13 @@ type imageLink struct {
 	Path string
 	// Inode holds the low bits of the file's inode number. An overlay may change the high bits.
 	Inode uint32
-	// Handle is a hash of the file's overlaymount.Link.Handle.
+	// Handle is a hash of the file handle by which the file system identifies the file (see name_to_handle_at(2)).
 	Handle uint64
 }
 
-// changed returns the imageLink.Handle of each file that has a changed copy in the overlay's index. The result counts
-// towards the limit on the memory for hard links, which the second parameter tracks.
+// changed returns the image's files with several names that the container has changed, according to l.Index. The keys
+// of the result are values of imageLink.Handle. The result's size counts towards the memory limit for hard links, and
+// is charged to the parameter memory.
 func (l ImageLinks) changed(ctx context.Context, memory *links) (map[uint64]bool, error) {
 	const entryBytes = 32
 	handles := map[uint64]bool{}
@@ -48,8 +51,8 @@ func (l ImageLinks) changed(ctx context.Context, memory *links) (map[uint64]bool
 	return handles, err
 }
 
-// each calls do for each link of each layer, until do fails. That includes the links that higher layers hide. A
-// link may be passed twice.
+// each passes every hard link in the image's layers to the callback do, until the callback fails. It also passes links
+// that a higher layer hides. A link may be passed twice.
 func (l ImageLinks) each(ctx context.Context, do func(imageLink) error) error {
 	f, err := os.Open(filepath.Join(string(l.History), linksName))
 	if err != nil {
@@ -71,8 +74,8 @@ func (l ImageLinks) each(ctx context.Context, do func(imageLink) error) error {
 	return context.Cause(ctx)
 }
 
-// searchAndKeep is like search, but also writes the links to l.History, followed by an empty one that marks the end. It
-// ignores a failure to write them, because a full disk must not prevent a save.
+// searchAndKeep is like search, but also caches the links in a file in l.History. A link with an empty path marks the
+// end of the file. A failure to write the file is ignored, because a full disk must not prevent a save.
 func (l ImageLinks) searchAndKeep(ctx context.Context, do func(imageLink) error) error {
 	_ = os.Mkdir(string(l.History), 0o700) // If the directory is still missing, CreateTemp reports the error.
 	f, err := os.CreateTemp(string(l.History), "")

@@ -34,9 +34,11 @@ type layerUsage struct {
 	unmergeable int
 }
 
-// layerUsageOf computes how much of each saved layer is still needed. last lists the files in the saved layers, now
-// lists the container's current files, and d holds the differences. quota limits the size of a merged layer in bytes,
-// and 0 means no limit.
+// layerUsageOf computes how much of each saved layer is still needed. Its parameters are:
+//   - last: the files in the saved layers.
+//   - now: the container's current files.
+//   - d: the differences between the two.
+//   - quota: the maximum size of a merged layer in bytes, or 0 for no limit.
 func layerUsageOf(last index, now listing, d delta, quota int64) layerUsage {
 	u := layerUsage{live: make([]int64, len(last.Weights))}
 	var holes int64
@@ -52,9 +54,9 @@ func layerUsageOf(last index, now listing, d delta, quota int64) layerUsage {
 		u.dead = append(u.dead, all-u.live[i])
 	}
 	u.onDisk = u.added + 2*minEntrySize*int64(len(d))
-	// Older agents fill the holes of sparse files. In a cluster of such agents, holes count towards the limit on an
-	// image's size, and so may require a merge. If the holes alone reach the limit, no merge can help, so they are
-	// ignored.
+	// Count the holes of sparse files too, because older agents allocate disk space for them. In a cluster of such
+	// agents, holes can push the image over its size limit, which a merge may prevent. But if the holes alone reach the
+	// limit, no merge can help, so they are not counted.
 	if holes < api.MaxImageBytes {
 		u.onDisk += holes
 	}

@@ -12,20 +12,24 @@ import (
 	"ecs/internal/wait"
 )
 
-// leasePoll is the interval at which a file is opened again while a program holds a lease on it.
+// leasePoll is the pause between attempts to open a file on which a program holds a file lease (F_SETLEASE).
 const leasePoll = 50 * time.Millisecond
 
 // opener opens the directories and regular files of a Source for reading. An opener must be closed.
 //
-// A program can hold a write lease on a file (F_SETLEASE). Opening such a file sends the program a signal that may end
-// it, and succeeds only after the program has released the lease, which it cannot do while it is frozen. But the lease
-// belongs to the file as the overlay shows it. So the opener prefers the same file in the overlay's upper directory.
+// A program can hold a write lease on a file (F_SETLEASE). Opening that file causes two problems:
+//   - Linux sends the program a signal, which may end the program.
+//   - The open succeeds only after the program has released the lease, and a frozen program cannot do so.
+//
+// The lease applies only to opens through the overlay mount. So the opener avoids the lease where possible, by opening
+// the underlying file in the overlay's upper directory.
 type opener struct {
 	upper finder
 	// metacopy is the extended attribute that marks a file in the upper directory whose content is in a lower layer.
 	metacopy string
-	// frozen is true if the container is frozen. The opener then waits for a lease that it cannot avoid, such as one in
-	// a volume. Linux revokes the lease after 45 s (/proc/sys/fs/lease-break-time).
+	// frozen is true if the container is frozen. If a file lease (F_SETLEASE) blocks an open, the opener then waits
+	// instead of failing. This can happen for a file in a volume, for example. Linux revokes the lease after 45 s
+	// (/proc/sys/fs/lease-break-time).
 	frozen bool
 }
 
@@ -56,7 +60,8 @@ func (o *opener) openUpper(e *entry) (f *os.File) {
 		return nil
 	}
 	err := o.upper.with(e.path, func(upper *entry) (err error) {
-		// Overlayfs may show another inode number for the file, but shows its ctime.
+		// Check that upper is the same file as e. Compare ctime and size, because overlayfs may report a different
+		// inode number than the underlying file has.
 		if !upper.isRegular() || upper.stat.Ctim != e.stat.Ctim || upper.stat.Size != e.stat.Size {
 			return errChanged
 		}

@@ -168,9 +168,10 @@ func (s *saving) prepare(ctx context.Context, saved []string, q runtime.SaveRequ
 		work := s.copier.remainingWork(items)
 		fingerprint := s.now.fingerprint()
 		unchanged := fingerprint != 0 && fingerprint == beforeFreeze
-		// If Borrows is set, the container must be frozen again. The saved layers may then hold unchanged files of the
-		// image, as hard links to changed files. s.now may omit those files, so its fingerprint does not reveal their
-		// deletion. s.compare has looked for such deletions, but only while the container was running.
+		// If Borrows is set, an equal fingerprint is not enough, and the container must be frozen again. The saved
+		// layers may then hold files that come from the image and were saved only as hard links to changed files. s.now
+		// may not list these files, so deleting one would not change the fingerprint. s.compare does check whether they
+		// still exist, but that check is reliable only during a freeze.
 		s.captured = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && fingerprint != 0
 		worthCopying := work > smallCopyBytes && work <= previousWork/2

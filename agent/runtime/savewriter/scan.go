@@ -30,8 +30,10 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 	return includeOtherNames(ctx, w, &linked)
 }
 
-// includeOtherNames makes w include the names that changed files have in the container's image, and reports whether
-// there are any. linked holds the files that w has visited. A name is missing from the upper directory in two cases:
+// includeOtherNames finds the hard links of changed files that the overlay's upper directory does not list. It makes w
+// visit these names in later walks, and reports whether it found any. linked holds the files that w has visited.
+//
+// A name from the container's image is missing from the upper directory in two cases:
 //
 //   - The container has changed the file through another name. It may have deleted that name since.
 //   - The container has renamed a directory of the image. The files in that directory then count as changed, but their
@@ -49,7 +51,7 @@ func includeOtherNames(ctx context.Context, w *walker, linked *links) (included 
 			return nil
 		}
 		err := finder.with(link.Path, func(e *entry) error {
-			// By now, the path may belong to another file.
+			// Compare the inode numbers, because the container may have put another file at the image's path.
 			isChanged := changed[link.Handle] && uint32(e.stat.Ino) == link.Inode
 			if !isChanged && !linked.hasUnseenLinks(e) {
 				return nil

@@ -51,7 +51,7 @@ func anyHas(dirs []string, name string) bool {
 func (w unpackedWalker) walkEntry(ctx context.Context, imagePath string, dirs, lowerDirs []string) (err error) {
 	e, name := &entry{path: imagePath}, path.Base(imagePath)
 	if strings.HasPrefix(name, whiteoutPrefix) {
-		return nil // Only metadata, such as that of AUFS, has such a name in an unpacked layer.
+		return nil // In an unpacked layer, a name that begins with ".wh." can only be metadata, such as that of AUFS.
 	}
 	if err := checkPath(imagePath, strings.Count(imagePath, "/")+1); err != nil {
 		return err

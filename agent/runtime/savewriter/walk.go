@@ -242,11 +242,12 @@ func (w *walker) visitChild(ctx context.Context, d directory, name string, e *en
 	case e.isFile():
 		return w.visit(e)
 	case d.depth == 0 || w.hasOverlayXattr(d.upper, "origin"):
-		// Sockets and devices are not saved. But this one may have replaced a file of the image, so save a whiteout (a
-		// deletion marker) to hide that file.
+		// This entry is a socket or a device, so it is not saved. But it may have replaced a file of the image, so save
+		// a whiteout (a deletion marker) to hide that file.
 		//
-		// The condition tests whether the parent directory exists in the image: it is the root, or overlayfs has given
-		// it the attribute "origin". In a new directory, Linux would list the whiteout as a file that cannot be opened.
+		// Do so only if the parent directory exists in the image. That is true of the root, and of a directory with
+		// overlayfs's attribute "origin". In a new directory, Linux would list the whiteout as a file that cannot be
+		// opened.
 		return w.whiteout(d, name)
 	}
 	return nil

@@ -68,8 +68,10 @@ type Source struct {
 	Links ImageLinks
 	// Unpacked optionally lists the directories of unpacked image layers, top layer first. If it is set, Write merges
 	// these layers into one layer and does not read Root. The merged layer must be able to replace them, so it keeps
-	// their whiteouts (markers of deleted files), device files and ACLs. If Unpacked has several entries, Below must
-	// list the directories of the image's remaining, lower layers.
+	// their whiteouts (markers of deleted files), device files and ACLs.
+	//
+	// If Unpacked has several entries, Below must list the directories of the image's layers underneath them. Write
+	// looks there to find out, for example, whether a whiteout still hides a file.
 	Unpacked, Below []string
 	// UserXattr is true if the overlay has the mount option userxattr.
 	UserXattr bool
@@ -94,8 +96,9 @@ func (s *Source) Close() {
 // withoutAUFS returns a Source that omits the metadata of the AUFS storage driver. Old images have this metadata in
 // their root directory, under names that no layer can store.
 //
-// Each name is omitted in two forms. Unpacking turns ".wh..wh.plnk", for example, into a whiteout named ".wh.plnk". If
-// the original contained files, unpacking also creates the directory ".wh..wh.plnk".
+// The list has two forms of each name, because unpacking an entry such as ".wh..wh.plnk" can create both:
+//   - ".wh.plnk" is a whiteout, because unpacking takes the first ".wh." for a deletion marker.
+//   - ".wh..wh.plnk" is a directory, which is created if the layer has files below that name.
 func (s Source) withoutAUFS() Source {
 	s.Omit = slices.Concat(s.Omit,
 		[]string{".wh..wh.aufs", ".wh..wh.orph", ".wh..wh.plnk", ".wh.aufs", ".wh.orph", ".wh.plnk"})
@@ -130,7 +133,8 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // minEntrySize bytes.
 type layerSize int64
 
-// add counts an entry with length bytes of content. It leaves out holes, as estimated from the file's metadata.
+// add adds the entry e to the layer's size. length is the size of its content in bytes. The holes of a sparse file do
+// not count, so add counts at most the disk space that the file occupies.
 func (t *layerSize) add(e *entry, length int64) error {
 	return t.addBytes(e, min(length, e.dataBytes()))
 }

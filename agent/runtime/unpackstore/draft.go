@@ -140,8 +140,9 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	return err
 }
 
-// Commit completes the image and writes its record r to disk. It fills in r.ID, r.Owner, r.Repository and r.Top. For
-// each layer in r.Layers without a Dir, it fills in the directory that Take or Unpack has added for that content.
+// Commit completes the image and writes its record r to disk. It fills in r.ID, r.Owner, r.Repository and r.Top. It
+// also fills in each empty Dir in r.Layers. Take or Unpack must already have added such a layer to d, under the same
+// Content digest.
 func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
 	r.ID = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text())))

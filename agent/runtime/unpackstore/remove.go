@@ -113,8 +113,8 @@ func (l *layer) hasBlob() bool {
 }
 
 // Remove removes an image, or a single layer that belongs to no image. An image's layers are removed with it, unless
-// another image uses them. If keepWithBlob is set, the layers that still have a blob in the object store are kept too.
-// List then reports them as separate items.
+// another image uses them. If keepWithBlob is set, Remove also keeps each layer whose archive (its blob) is still in
+// the object store. List then reports these layers as separate items.
 //
 // Remove returns runtime.ErrImageInUse for an image that a container uses. It returns the same error for a layer that
 // an image uses, even if that image is still being unpacked.

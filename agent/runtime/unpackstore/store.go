@@ -173,8 +173,8 @@ func exists(path string) bool { return unix.Access(path, unix.F_OK) != unix.ENOE
 // shareLocked lets owner use an image that another owner has downloaded, and reports whether that is allowed. It is
 // allowed if each layer either was downloaded from the image's repository, or is already available to owner.
 //
-// Any other layer was reused from the other owner's earlier images. Its files may be private, so access to the
-// repository is not enough.
+// A layer that meets neither condition was reused from one of the other owner's earlier images. Its files may be
+// private, so access to the repository is not enough.
 func (s *Store) shareLocked(i *image, owner string) bool {
 	for _, part := range i.Layers {
 		l := s.layers[part.Dir]
@@ -237,8 +237,8 @@ func (s *Store) MarkDamaged(dirs ...string) {
 	}
 }
 
-// RetireBase stops new containers from using the images that reuse layers of one image in Docker Engine. id is the id
-// of Docker Engine's image, as in Image.Base.
+// RetireBase marks each image whose Base is id as unusable for new containers. Such an image reuses the layers of
+// Docker Engine's image with that id.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
