@@ -42,8 +42,8 @@ func TestResumedSessionKeepsAttemptsAndRepeatsResults(t *testing.T) {
 func TestNewLeaderIsFoundWithinASecond(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
-		// The leader stops answering. For three seconds the others still name it as the
-		// leader, then one of them becomes the leader.
+		// The leader c1 stops answering. For three seconds, the other control nodes still redirect the agent to c1.
+		// Then c3 becomes the leader.
 		c.settings(func() { c.leader = "" })
 		c.net.Host("c1").Crash(true)
 		time.Sleep(3 * time.Second)
@@ -129,7 +129,8 @@ func TestWaitsUntilControlNodesAreKnown(t *testing.T) {
 		close(known)
 		c.helloNumber(1, time.Second)
 	}, func(cfg *Config) {
-		known = make(chan struct{}) // has to be made within synctest
+		// Make the channel inside the synctest bubble, or else waiting on it would stop the fake clock.
+		known = make(chan struct{})
 		cfg.Controls = func() ([]string, <-chan struct{}) {
 			if wait.IsClosed(known) && appear {
 				return []string{"c1:7448"}, nil
@@ -219,7 +220,8 @@ func TestTermThatChangesOnASessionWantsANewHello(t *testing.T) {
 			t.Errorf("got hello %+v, want the epoch resumed", h)
 		}
 		time.Sleep(5 * time.Second)
-		// A leader that contradicts itself is not asked again without a pause.
+		// From now on, the leader answers each Hello with term 2, but sends all other messages with term 3. The
+		// mismatch ends every session, and the agent must pause before it opens the next one.
 		c.settings(func() { c.oldTerm, c.term = true, 3 })
 		time.Sleep(5 * time.Second)
 		c.seen(func() {

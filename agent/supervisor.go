@@ -343,8 +343,8 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 	return claimed
 }
 
-// leave stops the supervisor from starting new attempts, because the node is leaving the cluster. Sandboxes are the
-// exception, because the leader retries other tasks elsewhere, but never retries a sandbox (see Assign).
+// leave stops the supervisor from starting new attempts, because the node is leaving the cluster. The leader can retry
+// those tasks elsewhere. It never retries a sandbox, so sandboxes still start here, and are then moved to another node.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
 // takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the

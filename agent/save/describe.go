@@ -23,8 +23,8 @@ func (s *Server) Describe(ctx context.Context, q *ecsv1.SaveRequest) (base *ecsv
 	return base, err
 }
 
-// baseOf describes a container's image to a control node. Single layers are sent only with zstd, so a control node that
-// does not accept zstd is not told about them.
+// baseOf describes a container's image to a control node. The description lists the image's layers only if the control
+// node accepts zstd, because Server.Layer always compresses a layer with zstd.
 func baseOf(q *ecsv1.SaveRequest, origin runtime.Origin) *ecsv1.SavedBase {
 	base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
 	if q.GetZstd() {

@@ -25,7 +25,9 @@ func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[e
 			return err
 		}
 		from, to := int(q.GetFromLayer()), int(q.GetToLayer())
-		if from >= to || to > len(origin.Layers) { // it has been found damaged since the caller has learnt of it
+		// The control node asks for layers that this node has listed earlier. If this node has since found the image to
+		// be damaged, origin.Layers is now empty.
+		if from >= to || to > len(origin.Layers) {
 			return fmt.Errorf("%w: its node cannot send a layer of its image: try again", runtime.ErrSaveLater)
 		}
 		zip := packed.NewWriter(packed.Sender(func(p []byte) error { return stream.Send(&ecsv1.LayerPiece{Data: p}) }), true)

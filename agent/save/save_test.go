@@ -81,8 +81,8 @@ func noise() []byte {
 	return content
 }
 
-// diskWithSpare returns a disk manager that can grant spare() bytes to a save's temporary file. Its fake disk has
-// another 2 GiB free, which the manager keeps for tasks.
+// diskWithSpare returns a disk manager with a fake disk. The function spare says how many bytes a save's temporary file
+// may take. The disk has another 2 GiB free, which the manager keeps for tasks.
 func diskWithSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }

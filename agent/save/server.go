@@ -47,9 +47,9 @@ type Server struct {
 	// leftovers lists the temporary files that earlier runs of the agent have left in dir.
 	leftovers []string
 	disk      *disk.Manager
-	// changeSlots limits the concurrent calls that send a container's changed files, and baseSlots those that send its
-	// image. A single pool could deadlock, because a control node may ask for the image while its call for the changes
-	// is still open.
+	// changeSlots limits the concurrent calls that send a container's changed files. baseSlots limits the calls that
+	// send a container's image. A control node may ask for the image while its call for the changes is still open. With
+	// a single pool, such open calls could hold all slots and wait forever for the images.
 	changeSlots, baseSlots *shares.Pool
 }
 

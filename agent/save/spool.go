@@ -76,9 +76,9 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// The reservation deliberately includes the bytes that are already written. It then succeeds only if the disk's
-		// free space is at least as large as the file. So the file takes at most half of the space that would be free
-		// without it.
+		// Reserve space for the whole file, including the bytes that are already written. The reservation thus fails
+		// unless the remaining free space is at least as large as the file. For example, if 10 GB were free before the
+		// save, the file can grow to at most 5 GB.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded

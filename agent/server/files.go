@@ -66,7 +66,8 @@ func (s *AttachServer) FilesUnavailable(
 	if others == 0 {
 		begin := func() error { return nil }
 		next := func(context.Context) ([]byte, error) { return nil, files.ErrStoreFails }
-		// Simulate a failed transfer, which ends the attempt. The leader learns of that from the attempt's result.
+		// End the attempt by starting a transfer of files whose first read fails. The error is ignored here, because
+		// the leader learns of the failure from the attempt's result.
 		_ = s.attempts.SendFiles(ctx, id, begin, next)
 	}
 	return &ecsv1.FilesUnavailableAnswer{}, nil

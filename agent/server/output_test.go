@@ -172,7 +172,7 @@ func TestACallerThatLeavesEndsItsRead(t *testing.T) {
 	}
 }
 
-// observedStream closes the channel received once the server has received the call's only request.
+// observedStream closes s.received once the server has read the call's only request.
 type observedStream struct {
 	grpc.ServerStream
 	received chan struct{}

@@ -35,9 +35,9 @@ func (s *AttachServer) Tunnel(stream tunnelStream) error {
 		if err != nil {
 			return tunnelStatus(err)
 		}
-		// Mark the sandbox as in use before opening the tunnel, because meter.Begin cancels a pause that is in
-		// progress. The agent freezes an idle sandbox while it saves the sandbox for a pause, and that would block the
-		// tunnel.
+		// Mark the sandbox as in use before opening the tunnel. The agent may be pausing the sandbox for being idle.
+		// The sandbox is then frozen while its files are saved, and the tunnel would block. meter.Begin cancels such a
+		// pause.
 		endUse := meter.Begin()
 		defer endUse()
 	}

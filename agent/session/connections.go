@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 )
 
-// connectTimeout is how long a connection attempt may take before a new one is started:
-// after the other side was unreachable, TCP repeats its packets only after long pauses.
+// connectTimeout is how long an attempt to connect may take before a new attempt replaces it. TCP retransmits at ever
+// longer intervals, so an old attempt is slow to notice that a node is reachable again.
 const connectTimeout = 5 * time.Second
 
 // connections has a connection to each control node, so that a session with a new leader needs no
@@ -23,15 +23,15 @@ type connections struct {
 
 type connection struct {
 	*grpc.ClientConn
-	began time.Time // of the last attempt to connect
+	began time.Time // began is when the last attempt to connect started.
 }
 
 func newConnections(dial func(context.Context, string) (*grpc.ClientConn, error)) *connections {
 	return &connections{dial: dial, to: map[string]*connection{}}
 }
 
-// keep connects to these control nodes and closes all other connections. It leaves failed ones alone: a dead node would
-// otherwise be dialled before every session with another node.
+// keep connects to the control nodes in addrs, and closes all other connections. It does not redial a connection that
+// has failed. keep runs before every session, so it would otherwise dial a dead node each time.
 func (cs *connections) keep(ctx context.Context, addrs []string) {
 	for addr := range cs.to {
 		if !slices.Contains(addrs, addr) {
@@ -40,7 +40,8 @@ func (cs *connections) keep(ctx context.Context, addrs []string) {
 	}
 	for _, addr := range addrs {
 		if c := cs.to[addr]; c == nil || c.GetState() == connectivity.Idle {
-			_, _ = cs.get(ctx, addr) // runSession reports the error
+			// The error is ignored, because runSession reports it if a session needs this node.
+			_, _ = cs.get(ctx, addr)
 		}
 	}
 }
@@ -49,7 +50,8 @@ func (cs *connections) keep(ctx context.Context, addrs []string) {
 func (cs *connections) get(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 	if c := cs.to[addr]; c != nil {
 		if state := c.GetState(); state == connectivity.TransientFailure || state == connectivity.Connecting && time.Since(c.began) > connectTimeout {
-			cs.hangUp(addr) // otherwise gRPC would wait before it retries
+			// Replace the connection. A new one connects at once, whereas gRPC would delay a retry on the old one.
+			cs.hangUp(addr)
 		}
 	}
 	if cs.to[addr] == nil {

@@ -14,35 +14,38 @@ import (
 )
 
 const (
-	// A control node may leave heartbeats unanswered for silence, and a Hello for helloSilence, before
-	// the agent asks the others whether there is a new leader.
+	// These two timeouts say how long the agent waits for the leader before it asks the other control nodes who leads.
+	// silence applies to heartbeats, and helloSilence to the Hello, the first message of a session.
 	silence      = 2 * time.Second
 	helloSilence = 1500 * time.Millisecond
-	// askEvery is the longest pause between two such questions. It is doubled after an answer
-	// that the control node still leads. askTimeout limits each question.
+	// askEvery is the longest pause before the agent asks again who leads. The pause is doubled if the last answer
+	// named the silent node as the leader. askTimeout limits the wait for each answer.
 	askEvery   = 500 * time.Millisecond
 	askTimeout = time.Second
-	// stuckAfter is how long the others may go on naming the silent node as the leader. Its heartbeats then reach
-	// them and not this agent, so the connection is at fault, as behind a proxy. A new one can still save the lease.
+	// stuckAfter is how long the agent keeps its connection to a silent leader while the other control nodes confirm
+	// that leader. If they hear from the leader and the agent does not, the agent's connection is at fault, for example
+	// because of a proxy. A new connection can still renew the lease in time.
 	stuckAfter = 2500 * time.Millisecond
 	// reconnectEvery is the longest time until the agent connects to a control node that has joined or restarted.
 	reconnectEvery = time.Minute
 )
 
-// lookout finds out whether a silent control node has been replaced as the leader. For that, and for the next
-// session, it keeps the connections to the other control nodes.
+// lookout watches the control node with which the agent has a session. If that node stops answering, lookout asks the
+// other control nodes whether there is a new leader. It keeps connections to them open, both for these questions and
+// for the next session.
 //
-// Silence alone is no reason to end a session. The leader may only be overloaded, and its late answers still
-// renew the lease. If thousands of agents gave up and connected again, they would throw those answers away
-// and add their handshakes to the load. A connection that no longer carries packets is closed by the kernel,
-// see rpc.DialOptions.
+// Silence alone is no reason to end a session. The leader may only be overloaded, and its late answers still renew the
+// lease. If thousands of agents gave up and connected again, they would throw those answers away and add their
+// handshakes to the load. lookout need not detect a connection that no longer carries packets, because the kernel
+// closes it (see rpc.DialOptions).
 type lookout struct {
-	addr  string // of the control node that is watched
+	addr  string // addr is the address of the watched control node.
 	cfg   *Config
 	conns *connections
 	quiet *time.Timer
-	heard atomic.Bool // the control node has answered since quiet fired
-	// registering means that the answer waits for a commit, which may take long on a good connection.
+	heard atomic.Bool // heard is true if the watched node has answered since the current search began.
+	// registering is true while the agent waits for the leader to register this node. The leader must first commit the
+	// registration to the Raft log, so a late answer does not mean that the connection is stuck.
 	registering atomic.Bool
 }
 
@@ -52,13 +55,14 @@ func newLookout(addr string, cfg *Config, conns *connections) *lookout {
 	return l
 }
 
-// expectWelcome is called when a Hello is sent.
+// expectWelcome starts the timer for the leader's answer to a Hello. Call it when the Hello is sent.
 func (l *lookout) expectWelcome(registering bool) {
 	l.registering.Store(registering)
 	l.quiet.Reset(helloSilence)
 }
 
-// expectAnswer is called after the Welcome, and after each answer to a heartbeat.
+// expectAnswer records that the leader has answered, and starts the timer for its next answer. Call it after the leader
+// has accepted the Hello, and after each answer to a heartbeat.
 func (l *lookout) expectAnswer() {
 	l.registering.Store(false)
 	l.heard.Store(true)
@@ -83,7 +87,8 @@ func (l *lookout) run(ctx context.Context) error {
 	}
 }
 
-// search asks the other control nodes in turn. It returns nil when the watched one has answered after all.
+// search asks the other control nodes, one after another, who the leader is. It returns nil if the watched control node
+// answers in the meantime. Otherwise it returns why the session should end.
 func (l *lookout) search(ctx context.Context) error {
 	l.heard.Store(false)
 	l.cfg.Log.Warn("the response from a control node is late: it may be overloaded, or lost", "control", l.addr)
@@ -110,7 +115,7 @@ func (l *lookout) search(ctx context.Context) error {
 	return nil
 }
 
-// others returns the addresses of the control nodes that are not watched.
+// others returns the addresses of all known control nodes except the one at l.addr.
 func (l *lookout) others() []string {
 	addrs, _ := l.cfg.Controls()
 	return slices.DeleteFunc(slices.Sorted(slices.Values(addrs)), func(addr string) bool { return addr == l.addr })
@@ -130,8 +135,9 @@ func (l *lookout) ask(ctx context.Context, addr string) string {
 	}
 	node := l.cfg.Node()
 	hello := &ecsv1.Hello{Node: &ecsv1.Node{Id: string(node.ID), Version: node.Version}, Epoch: rpc.QuestionEpoch, Rules: version.Log}
-	_ = stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}) // if this fails, so does Recv
-	answer, _ := stream.Recv()                                                          // an error names no leader
+	// Errors are ignored. If Send fails, Recv fails too, and the nil answer makes ask return "".
+	_ = stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}})
+	answer, _ := stream.Recv()
 	if answer.GetRefused().GetExpired() {
 		return addr
 	}

@@ -26,9 +26,9 @@ import (
 const (
 	// openTimeout limits how long the agent may take to open a stream to a control node.
 	openTimeout = time.Second
-	// helloTimeout limits the wait for the leader's response to the Hello, the agent's first message. A later response
-	// would be useless: it grants a lease that starts when the Hello was sent, and the agent gives up a lease
-	// task.FenceAhead before it expires.
+	// helloTimeout limits the wait for the leader's response to the Hello, the agent's first message. The response
+	// grants a lease of 10 s, counted from when the Hello was sent. The agent gives up a lease 2 s before it expires,
+	// so a response after more than 8 s would be useless.
 	helloTimeout = task.DefaultLease - task.FenceAhead
 )
 
@@ -107,9 +107,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, helloEpoch uint64, sent 
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// Save the lease only if necessary: if the node has a new registration, or the leader has told it to forget
-	// attempts. Lease.Save blocks if the disk hangs, and an agent with a hung disk must still be able to open a session
-	// to hand its tasks back to the leader.
+	// Write the lease to disk only if the node has a new registration, or if the leader has listed attempts that no
+	// longer belong to this node. The write blocks if the disk hangs. An agent with a hung disk must still be able to
+	// open a session, so that it can hand its tasks back to the leader.
 	if l.epoch != helloEpoch || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}

@@ -16,11 +16,12 @@ import (
 // fallback. The files stay in the container during the wait.
 const noFallbackTimeout = 10 * time.Minute
 
-// manyFilesSlots is the size of the shares.Pool that limits concurrent uploads of more than task.MaxOutputsEntries
-// files. These uploads need much memory: the names of a million files take 40 MB.
+// manyFilesSlots limits the concurrent uploads of more than task.MaxOutputsEntries files. These uploads need much
+// memory: the names of a million files take 40 MB.
 //
-// Each of these uploads takes one slot. An owner gets a slot only if at least as many slots stay free as the owner then
-// holds. A size of 4 therefore allows two uploads for one owner, and three for all owners together.
+// Each of these uploads takes one slot of a shares.Pool. With 4 slots, one owner can run two uploads, and all owners
+// together three. The reason is the pool's rule: after an owner has taken a slot, the pool must still have at least as
+// many free slots as that owner holds.
 const manyFilesSlots = 4
 
 // Files is the request to upload the files of a container whose program has ended.

@@ -17,7 +17,7 @@ import (
 	"ecs/internal/telemetry/measure"
 )
 
-// container has the same tar at every path.
+// container is a fake container. Its CopyOut returns these bytes, a tar archive, for any path.
 type container []byte
 
 func (c container) CopyOut(context.Context, string) (io.ReadCloser, error) {

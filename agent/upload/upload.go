@@ -1,13 +1,16 @@
-// Package upload writes the output and the files of attempts to the cluster's object store.
+// Package upload writes the output and the files of attempts to the cluster's object store. The leader names the store
+// and the task's folder when it assigns an attempt.
 //
-// The streams are uploaded from the spool while the program runs, and the files go from the container
-// straight to the store. Whatever is not uploaded stays in the spool, from which the leader copies it
+// An attempt's two streams, stdout and stderr, first go to the spool, which holds task output on the node's disk. They
+// are uploaded from there while the program runs. A small file records the offset and the hash state of each upload, so
+// that a restarted agent can continue the upload.
+//
+// An attempt's files go from the container straight to the store. If that upload fails, the agent copies the files from
+// the container to the spool instead. Whatever is not uploaded stays in the spool, from which the leader copies it
 // later.
 //
-// The assignment names the store and the task's folder. A small file has the offset and the state of the hash, so that
-// a restarted agent continues an upload. If the upload of the files fails, the runner collects them again, into the
-// spool. The result is reported after the last object, so no result names missing bytes. An agent never uploads after
-// that report.
+// The agent reports an attempt's result only after the last upload has ended, so a result never refers to bytes that
+// the store lacks. The agent uploads nothing for the attempt after that report.
 package upload
 
 import (
@@ -30,11 +33,11 @@ import (
 // ErrUnusable means that the agent could not open the store, for example for a lack of credentials.
 var ErrUnusable = errors.New("the agent cannot use the object store")
 
-// Place is where the leader wants the result of an attempt. The zero value means that the cluster has
-// no object store.
+// Place names the object store, and the folder in it, to which an attempt's result is uploaded. The leader chooses
+// both. The zero value means that the cluster has no object store.
 type Place struct{ URL, Folder string }
 
-// Service begins the uploads of a node. Its methods are safe for concurrent use.
+// Service uploads the results of this node's attempts. Its methods are safe for concurrent use.
 type Service struct {
 	open          func(url string) (objectstore.Store, error)
 	uploader      *objectstore.Uploader
@@ -43,7 +46,7 @@ type Service struct {
 
 	mu       sync.Mutex
 	stores   map[string]objectstore.Store // by URL
-	unopened error                        // why the last store could not be opened
+	unopened error                        // unopened is the error from the latest call of the method store, or nil.
 }
 
 // New returns a Service that gets its stores from open.
@@ -55,7 +58,7 @@ func New(open func(url string) (objectstore.Store, error), m *metrics.Metrics) *
 		manyFilesPool: shares.NewPool(manyFilesSlots), stores: map[string]objectstore.Store{}}
 }
 
-// Problem returns why the last upload has failed, or nil if one has succeeded since.
+// Problem returns the error of the last failed upload. It returns nil if a later upload has succeeded.
 func (s *Service) Problem() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,23 +85,26 @@ func (s *Service) store(url string) (objectstore.Store, error) {
 	return store, nil
 }
 
-// Attempt is the upload of one attempt's result. One goroutine may use it, and must call Close.
+// Attempt is the upload of one attempt's result. It is not safe for concurrent use. The caller must call Close.
 type Attempt struct {
 	*Service
 	log       *slog.Logger
 	owner     string
 	maxOutput int64
 	folder    objectstore.Folder
-	broken    error // why the store cannot be used at all
+	broken    error // broken is the error from opening the object store, or nil.
 	streams   []*stream
-	persist   func(fitsSpool bool) bool // see Finish; a stream may call it after its end
-	short     atomic.Bool               // see IncludeShortStreams
-	cancel    context.CancelFunc
-	running   sync.WaitGroup
+	// persist decides whether to retry a stalled upload. Finish sets it, so a stream may call it only after Finish has
+	// marked the stream as ended.
+	persist func(fitsSpool bool) bool
+	short   atomic.Bool // short is set by IncludeShortStreams.
+	cancel  context.CancelFunc
+	running sync.WaitGroup
 }
 
-// Begin starts to upload the first maxOutput bytes of each stream of entry, until ctx ends. Call it
-// before the program writes, and after Entry.ChargeTo.
+// Begin starts to upload an attempt's stdout and stderr, which the program writes to entry. It uploads the first
+// maxOutput bytes of each, and stops when ctx ends. Call Begin before the program writes, and after entry.ChargeTo has
+// set the entry's owner.
 func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, maxOutput int64, log *slog.Logger) *Attempt {
 	a := &Attempt{Service: s, log: log, owner: entry.Owner(), maxOutput: maxOutput, folder: objectstore.Folder{Path: place.Folder}}
 	ctx, a.cancel = context.WithCancel(ctx)
@@ -116,16 +122,17 @@ func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, ma
 // Usable reports whether the agent could open the store.
 func (a *Attempt) Usable() bool { return a.broken == nil }
 
-// IncludeShortStreams makes the attempt also upload streams that would fit into the task's record. Call it before the
-// entry finishes.
+// IncludeShortStreams requests that stdout and stderr are uploaded even if they are short. Normally a stream of at most
+// task.HeadBytes is skipped, because the task's record in the cluster's state holds all of it. Call IncludeShortStreams
+// before spool.Entry.Finish.
 func (a *Attempt) IncludeShortStreams() { a.short.Store(true) }
 
-// Finish waits until the store has the streams of a result, whose entry has finished, or until the
-// store has failed or the context of Begin ends. It then changes the result to say what the store has, and why it lacks
-// the rest. whole is false if a stream is shorter than it would be with a store that works.
+// Finish waits until stdout and stderr are uploaded, the object store has failed, or the context of Begin ends. It then
+// updates r to say what the store has, and why the store lacks the rest. Call it after spool.Entry.Finish. whole is
+// false if output was lost that a working store would have kept.
 //
-// Before it gives up on a stream, it asks persist whether to try again, and tells it whether the spool has all of the
-// stream.
+// Before Finish gives up on a stream, it calls persist, and tries again if persist returns true. The argument fitsSpool
+// says whether the node's disk holds the complete stream.
 func (a *Attempt) Finish(r *task.Result, persist func(fitsSpool bool) bool) (whole bool) {
 	a.persist = persist
 	results := []*task.Stream{&r.Stdout, &r.Stderr}
@@ -142,11 +149,13 @@ func (a *Attempt) Finish(r *task.Result, persist func(fitsSpool bool) bool) (who
 	if len(r.OnlyOnAgent()) > 0 {
 		r.NotStored = "its agent could not upload it in time; it stays there until the object store accepts it"
 	}
-	// Up to task.MaxOutput, a stream is short only if the spool was full, and the store cannot help that.
+	// The spool can keep task.MaxOutput bytes of a stream without the object store. If the task's limit is no higher,
+	// output is lost only when the spool is full, and a working store would not have prevented that.
 	return a.maxOutput <= task.MaxOutput || !slices.ContainsFunc(results, func(st *task.Stream) bool { return st.Kept < min(st.Bytes, a.maxOutput) })
 }
 
-// failed reports that an upload was given up. The error may name the store, so callers don't get it.
+// failed logs and counts an upload that was given up. The error may reveal the object store's address, so it is not
+// shown to the API's callers.
 func (a *Attempt) failed(what string, err error) {
 	a.metrics.IncrCounter([]string{"agent", "uploads_failed"}, 1)
 	a.log.Warn("could not upload to the object store", "what", what, "err", err)

@@ -230,8 +230,8 @@ type service func(context.Context) error
 
 // runUntilLeft runs the agent until it has left the cluster. The services keep running until the agent has stopped.
 func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error {
-	// If a service fails, it cancels ctx, which makes the agent leave cleanly. The other services run until it has
-	// left.
+	// When a service returns, for example with an error, ctx is cancelled, and the agent leaves the cluster cleanly.
+	// The other services keep running until the agent has left.
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -23,8 +23,8 @@ const (
 	// BlameSource means that the image's registry or the object store is failing, throttling or unreachable, as far as
 	// this node can tell. Another node may succeed now, and any node may succeed later.
 	BlameSource Blame = "source"
-	// BlameAddress means that no registry responds at a private address, and that the node has never seen one there.
-	// Either the registry is down, or the task names a wrong address.
+	// BlameAddress means that the image's host has a private IP address, and no registry responds there. The node has
+	// never seen a registry at that host, so either the registry is down or the task names a wrong host.
 	BlameAddress Blame = "address"
 )
 
@@ -108,12 +108,14 @@ type SetAside struct {
 	Reason  string
 	Since   time.Time
 	TrialAt time.Time // TrialAt is when the node may get its next trial task.
-	Trials  int       // Trials counts the trials that have failed.
+	Trials  int       // Trials counts the trial tasks that the node has failed to start.
 }
 
-// Expires returns when the leader drops the record and stops avoiding the node, if the node gets no trial task by then.
-// A record without a failed trial expires sooner, because the node's single failure may have been temporary. It then
-// expires before it can trigger the monitoring alert ECSAgentSetAside.
+// Expires returns when the leader drops this record and stops avoiding the node, unless the node gets a trial task
+// first.
+//
+// If no trial has failed yet, the node has failed only once, and the cause may have been temporary. Such a record
+// expires early, before it can trigger the monitoring alert ECSAgentSetAside.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)

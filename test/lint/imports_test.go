@@ -86,7 +86,7 @@ func TestImportsPointInward(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			for _, bad := range to {
-				// A package that is itself below bad may depend on its own subpackages.
+				// A package may depend on its own subpackages, even if it lies inside the forbidden tree of packages.
 				if below(dep, bad) && !(below(from, bad) && below(dep, from)) {
 					t.Errorf("%s depends on %s", from, dep)
 				}

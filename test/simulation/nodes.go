@@ -145,7 +145,7 @@ type Control struct {
 	damage error // damage is the error with which the node last exited, if the cause was damaged data.
 	disk   ringDisk
 	server *control.Server
-	label  string // label is the gossip label of a separate cluster made by Cluster.Copy, and otherwise empty.
+	label  string // label is the cluster name that the node uses in gossip. Only Cluster.Copy sets it.
 
 	// MayYield lets the node exit without failing the test if the node finds that a second copy of its cluster is
 	// running. That can happen after the cluster was recovered or restored on another node.

@@ -97,9 +97,9 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	b.get("alice", "", "abc", "c")
 	b.get("alice", "bobs/", "a", "")
 	b = open(t, b.dir)
-	// Bob has to download layer "a" himself, although Alice has it and has also used the repository bobs/. Her copy
-	// came from private/, which Bob may be unable to read. Nothing proves that bobs/ really contains that layer. The
-	// last argument of get lists the expected downloads.
+	// The last argument of get lists the expected downloads. Bob has to download layer "a", although the node has it.
+	// Alice downloaded that copy from private/, which Bob may be unable to read. She only reused the copy for bobs/, so
+	// nothing proves that bobs/ really contains the layer.
 	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
 	// Carol also has access to the repository private/, so she may reuse the layers that Alice downloaded from it.
@@ -120,8 +120,8 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	// With keepWithBlob set, Remove keeps the layers that the object store still has, because a newer version of the
-	// image may need them. So "a" stays, and "c" is removed because its blob is gone.
+	// The argument true makes Remove keep each layer whose archive (blob) is still in the object store, because a newer
+	// version of the image may need that layer. So "a" stays, and "c" is removed because its blob is gone.
 	b.tidy("a")
 	b.ForgetBlob("alicea")
 	b.tidy("")

@@ -24,16 +24,16 @@ import (
 
 const sigkilled = 137
 
-// container is one attempt's process, whether this agent started it or an earlier one.
+// container is the process of one attempt. The process may have been started before the agent's last restart.
 type container struct {
 	dir     string
 	program []string
 	request *runtime.StartRequest
-	from    int64 // how much of its output an earlier agent has read
+	from    int64 // from is how many bytes of output the agent had read before it restarted.
 	mu      sync.Mutex
 	pid     int
-	began   string // start time in kernel ticks: distinguishes it from a later process with the same pid
-	dead    bool   // it must not be started any more
+	began   string // began is the start time in kernel ticks. It tells this process from a later one with its pid.
+	dead    bool   // dead is set by Kill, and makes a later Start fail.
 	end     time.Duration
 }
 
@@ -58,18 +58,18 @@ func (c *container) Start(context.Context) error {
 	}
 	args := append(append([]string{}, c.program[1:]...), c.dir)
 	cmd := exec.Command(c.program[0], args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // it outlives the agent
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // The process must outlive the agent.
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the program: %w", err)
 	}
 	c.pid, c.began = cmd.Process.Pid, startOf(cmd.Process.Pid)
-	go cmd.Wait() // reaps the process; its exit status is in its own file
+	go cmd.Wait() // This only reaps the process, which writes its exit status to the file "exit" in c.dir.
 	return nil
 }
 
-// find looks for the process that an earlier agent started. The command line contains the
-// directory, so it is found at whatever moment that agent was killed. A process that has
-// ended has written its exit file.
+// find looks for a process that was started before the agent's last restart. It searches all command lines for c.dir,
+// which works even if the agent was killed right after starting the process. find also succeeds if the process has
+// ended and left its file "exit".
 func (c *container) find() error {
 	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -78,7 +78,7 @@ func (c *container) find() error {
 	for _, name := range lines {
 		line, err := os.ReadFile(name)
 		if err != nil || !bytes.HasSuffix(line, append([]byte("\x00"+c.dir), 0)) {
-			continue // it may have ended in the meantime
+			continue // This process is unrelated, or has ended since /proc was listed.
 		}
 		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(name)))
 		if began := startOf(pid); err == nil && began != "" {
@@ -195,7 +195,7 @@ func (c *container) Renew(end time.Duration) {
 	}
 	c.end = end
 	if c.pid != 0 {
-		_ = writeLease(c.dir, end) // if it fails, the program ends at the old time
+		_ = writeLease(c.dir, end) // If the write fails, the program stops when its previous lease ends.
 	}
 }
 
@@ -219,7 +219,7 @@ func (c *container) Written(context.Context) (runtime.Written, error) { return r
 // Stats implements runtime.Container; the programs have no cgroup.
 func (c *container) Stats(context.Context) runtime.Stats { return runtime.Stats{} }
 
-// Stop implements runtime.Container. Its program does not handle signals.
+// Stop implements runtime.Container. It kills the program at once, because the program does not handle signals.
 func (c *container) Stop(ctx context.Context) error { return c.Kill(ctx) }
 
 // Signal implements runtime.Container.
@@ -227,7 +227,7 @@ func (c *container) Signal(context.Context, syscall.Signal) error {
 	return errors.New("this engine does not support signals")
 }
 
-// File is the only file that a program leaves. It has the same content as its output.
+// File is the only path that can be copied out of a container. The file holds a copy of the program's output.
 const File = "/result"
 
 // CopyOut implements runtime.Container.

@@ -14,7 +14,7 @@ import (
 	"ecs/internal/task"
 )
 
-// TestMain lets the test's own binary be the program.
+// TestMain makes the test binary act as a task's program if its first argument is "program".
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "program" {
 		if err := Run(os.Args[2]); err != nil {
@@ -131,13 +131,14 @@ func TestReapEndsWhatNobodyClaims(t *testing.T) {
 	if n, err := w.r.Reap(t.Context(), func(task.AttemptID) bool { return false }); n != 1 || err != nil {
 		t.Errorf("reaped %d, %v of the unclaimed", n, err)
 	}
-	w.wait(c) // it has ended
+	w.wait(c) // This returns at once, because Reap has killed the process.
 	if left, _ := filepath.Glob(filepath.Join(w.dir, "*")); len(left) != 0 {
 		t.Errorf("left %v", left)
 	}
 }
 
-// If an attempt is run by two processes, each has its own heartbeats.
+// A program records that it is alive by writing timestamps to a file. If two processes run the same attempt, each must
+// write its own file, so that the double run can be detected.
 func TestTwoProcessesOfOneAttemptAreTold(t *testing.T) {
 	w := newWorld(t)
 	var out bytes.Buffer

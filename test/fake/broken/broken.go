@@ -1,5 +1,5 @@
-// Package broken makes the starts of an agent fail while its probes and heartbeats succeed. It is for agents without a
-// real engine; test/system/nodes breaks real ones.
+// Package broken makes an agent fail to start tasks, while its health checks and heartbeats still succeed. It is for
+// agents with a fake container engine. The tests in test/system/nodes break real engines.
 package broken
 
 import (
@@ -15,10 +15,10 @@ import (
 	"ecs/internal/wait"
 )
 
-// Fault is what is wrong with a node. The empty one is none.
+// Fault says what is wrong with a node. An empty Fault means that the node works.
 type Fault string
 
-// The faults. Their texts follow the words "an agent".
+// These are the faults. Each text completes a sentence such as "an agent cannot reach the registry".
 const (
 	NoRegistry      Fault = "cannot reach the registry"
 	HangingRegistry Fault = "gets no answer from the registry"
@@ -34,14 +34,14 @@ const Outage Fault = "gets errors from one registry"
 // FailingRegistry is the host that Outage affects.
 const FailingRegistry = "failing.test"
 
-// Faults lists the faults of a single node.
+// Faults lists the faults that a test sets on a single node, which is all of them except Outage.
 var Faults = []Fault{NoRegistry, HangingRegistry, LostFile, Refusing, Slow, Hanging}
 
-// Node is a runtime and its images with a fault.
+// Node wraps an agent's container runtime and image provider, and makes them fail as Fault says.
 type Node struct {
 	runtime.Runtime
 	images.Provider
-	Fault func() Fault // is called for each step of a start
+	Fault func() Fault // Fault returns the current fault. Each method calls it anew, so the fault can change.
 }
 
 // Ensure implements images.Provider.
@@ -62,7 +62,7 @@ func (n Node) Ensure(ctx context.Context, q images.Request) (runtime.Image, erro
 		if !strings.HasPrefix(q.Ref, FailingRegistry+"/") {
 			break
 		}
-		_ = wait.Sleep(ctx, 5*time.Second) // A real agent retries for as long.
+		_ = wait.Sleep(ctx, 5*time.Second) // This imitates the time that a real agent spends on retries.
 		if n.Fault() == Outage {
 			return runtime.Image{}, sourceFailure("the registry responds with status 502")
 		}
@@ -82,9 +82,9 @@ func (n Node) Create(ctx context.Context, o runtime.StartRequest) (runtime.Conta
 	case Refusing:
 		return nil, errors.New("the engine refuses")
 	case Slow:
-		_ = wait.Sleep(ctx, 3*time.Second) // Create checks ctx
+		_ = wait.Sleep(ctx, 3*time.Second) // The error is ignored, because n.Runtime.Create checks ctx.
 	case Hanging:
-		for n.Fault() == Hanging { // it ignores ctx, as a frozen disk does
+		for n.Fault() == Hanging { // The loop ignores ctx, like a call that is stuck on a frozen disk.
 			time.Sleep(time.Second)
 		}
 	}

@@ -75,8 +75,8 @@ func (s *Store) Inspect(_ context.Context, name string) (runtime.NodeImage, erro
 	return runtime.NodeImage{}, runtime.ErrNoImage
 }
 
-// Load implements runtime.ImageStore. Like Docker Engine (image/tarexport/load.go of moby), it does not read a layer
-// that any image already has on top of the same lower layers.
+// Load implements runtime.ImageStore. It does not read a layer if the store already has that layer on top of the same
+// lower layers. Docker Engine does the same (image/tarexport/load.go of moby).
 func (s *Store) Load(_ context.Context, archive io.Reader) error {
 	files, err := readArchive(archive)
 	var manifests []struct {

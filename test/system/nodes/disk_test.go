@@ -47,7 +47,7 @@ func TestImagesLeaveAFullDiskButTheOperatorsStay(t *testing.T) {
 }
 
 // hog starts a sandbox for a new team, and runs a script in the sandbox to fill the disk. The script's exit code is
-// only logged, because the agent may kill the script.
+// only logged, because the agent may kill the script for writing too much.
 func (s *stage) hog(script func() string) (team *stage, box string) {
 	team = s.team("hog")
 	box = team.prints("run", "-d", "--idle", s.app)

@@ -152,10 +152,10 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// The goal is that the agent's self-test of direct starts (starts without Docker) runs while the disk has no free
-	// inodes. The agent repeats the self-test only while containers fail to start. So first make a start fail, by
-	// making Docker's directories immutable. Use up the inodes only afterwards, or else that start would fail before it
-	// reaches Docker.
+	// The agent has a self-test for direct starts, which are starts without Docker. That self-test must run here while
+	// the disk has no free inodes, but the agent repeats it only while containers fail to start. So:
+	//  1. Make a start fail, by making Docker's directories immutable.
+	//  2. Use up the inodes. If this came first, the start would fail before it reaches Docker.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })

@@ -101,7 +101,7 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 		for _, leave := range scale.Of([]uint64{23}, []uint64{14, 23, 35, 47, 56, 80}) {
 			t.Logf("the sandbox leaves %d thousandths of the %s", leave, r.name)
 			box := hog.sandboxOnA1()
-			// The result is ignored, because the agent may kill the script.
+			// The result is ignored, because the agent may kill the script for filling the disk.
 			hog.Ecsctl("exec", box, "sh", "-c", r.fill(s, leave))
 			request := api.TaskRequest{Image: s.app, Command: harness.Sh(r.item + " && sleep 0.2")}
 			if leave < 50 {

@@ -120,7 +120,7 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 		return err
 	}
 	if at == "/" && data == nil {
-		return nil // The root directory keeps its metadata.
+		return nil // A tar entry for "/" is ignored, so it cannot change the root's owner or permissions.
 	}
 	need := x.footprint.Add(at, data.OnDisk())
 	x.result.Bytes += need
@@ -129,7 +129,9 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 	case written > x.budget.Bytes:
 		return ErrTooLarge
 	case at == "/":
-		return nil // The entry is skipped. Its data counts towards the budget, because reading past it takes time.
+		// An entry for "/" is ignored even if it has data. The data was counted towards the budget above, because
+		// reading past it takes time.
+		return nil
 	case strings.HasPrefix(path.Base(at), whiteoutPrefix):
 		return writeWhiteout(h, at)
 	}
@@ -185,7 +187,7 @@ func (x *extraction) makeImplied(dir string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	// The new directory may have inherited the group of its parent.
+	// Give the directory to root:root. It may have inherited another group from a setgid parent.
 	if err := os.Lchown(dir, 0, 0); err != nil {
 		return err
 	}

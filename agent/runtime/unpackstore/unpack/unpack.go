@@ -129,7 +129,8 @@ func (s cancelingWriter) Write(p []byte) (int, error) {
 // returns context.Cause(ctx). Otherwise it reports an error from consume as ErrInvalid, except for ErrTooLarge and
 // errNoXz.
 func readLayer(ctx context.Context, from Source, budget *Budget, consume func(plain io.Reader) error) error {
-	// The download has its own pipeline, because it may have to continue after the later steps have failed.
+	// The download has its own pipeline, so that it can continue after decompressing or unpacking has failed. The
+	// digest of the complete download is needed to tell the cause of such a failure.
 	download := newPipeline(ctx)
 	downloaded := download.step(func(to io.Writer) error {
 		err := from.Copy(download.ctx, to)
@@ -158,7 +159,8 @@ func readLayer(ctx context.Context, from Source, budget *Budget, consume func(pl
 	}
 	decoding.close()
 
-	// After a failure, only the digest of the whole download tells whether the layer or the server is at fault.
+	// Read the download to its end even after a failure, so that its digest is checked. If the digest is wrong, the
+	// server has sent the wrong bytes. If it is right, the layer itself is faulty.
 	_, downloadErr := io.Copy(io.Discard, packed)
 	switch {
 	case download.ctx.Err() != nil:
@@ -247,8 +249,8 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 // errNoXz is a fault of the node, so it does not wrap ErrInvalid.
 var errNoXz = errors.New("a layer is compressed with xz, and this node can't start the program xz")
 
-// unxz decompresses an xz stream with the program xz, as Docker Engine does. Unlike the libraries for Go, that program
-// can limit the memory that a stream's header demands.
+// unxz decompresses an xz stream with the program xz, as Docker Engine does. A stream's header says how much memory the
+// decoder must allocate. The program can put a limit on that amount, and the libraries for Go cannot.
 func unxz(to io.Writer, from io.Reader) error {
 	xz := exec.Command("xz", "--decompress", "--stdout", fmt.Sprint("--memlimit-decompress=", maxWindow))
 	xz.Stdin = from
