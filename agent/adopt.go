@@ -9,10 +9,11 @@ import (
 	"ecs/agent/journal"
 )
 
-// bootIDPath identifies the current boot of the machine.
+// bootIDPath is a file that holds a random ID. The kernel generates a new ID each time the machine boots.
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
-// recover reads the journal of an earlier process, once.
+// recover reads the journal that the agent's previous process has left on disk, and takes over that process's attempts.
+// It does nothing if the journal has been read already.
 func (a *Agent) recover() error {
 	if a.journalLoaded {
 		return nil
@@ -36,7 +37,8 @@ func (a *Agent) recover() error {
 		a.unadopted = left.Records
 		return nil
 	}
-	// A task with a short lease must not wait behind a thousand sandboxes.
+	// Take over the attempts with the shortest leases first. There may be a thousand sandboxes to take over, and a
+	// short lease could expire in the meantime.
 	slices.SortStableFunc(left.Records, func(a, b journal.Record) int { return cmp.Compare(a.Spec.Lease, b.Spec.Lease) })
 	for _, record := range left.Records {
 		taken, err := a.supervisor.adopt(record, a.cfg.OutputAddr)
@@ -53,8 +55,9 @@ func (a *Agent) recover() error {
 	return nil
 }
 
-// discard deletes the data of attempts that were not adopted, once their containers are
-// removed. There are no such attempts if the registration can be resumed.
+// discard deletes the journal records and the output of the attempts that the agent did not take over after a restart.
+// The caller must have removed their containers first. If the agent's own lease has survived the restart, the agent has
+// taken over every attempt, so there are no such containers.
 func (a *Agent) discard() error {
 	a.lease.Save()
 	for _, record := range a.unadopted {
@@ -67,8 +70,8 @@ func (a *Agent) discard() error {
 	return nil
 }
 
-// adopt takes over an attempt of an earlier process. It returns false if its lease is
-// over.
+// adopt takes over an attempt from the agent's previous process. It returns false if the attempt has no result yet and
+// its lease has expired.
 func (s *supervisor) adopt(left journal.Record, outputAddr string) (taken bool, err error) {
 	err = s.do(func() {
 		r := s.factory.Adopt(s.base, left)
@@ -83,16 +86,18 @@ func (s *supervisor) adopt(left journal.Record, outputAddr string) (taken bool, 
 			r.Log().Warn("the lease of an attempt of an earlier run has lapsed")
 			return
 		}
-		s.spool.Keep(left.Output) // the runner may reopen it only after discard
+		// Protect the attempt's output files. Agent.discard deletes the unfinished output that nobody has reopened, and
+		// may run before this attempt has reopened its own.
+		s.spool.Keep(left.Output)
 		s.launch(m)
 	})
 	return taken, err
 }
 
-// restore reports the result that an earlier process has stored. Its output is now served at
-// outputAddr.
+// restore sends the leader a result that the agent's previous process has stored in the journal. If the result says
+// where to fetch the task's output, restore replaces that address with the current one, outputAddr.
 func (s *supervisor) restore(m *attempt, left journal.Record, outputAddr string) {
-	m.Abandon(nil) // its program has ended
+	m.Abandon(nil) // The attempt's program has already ended, so there is nothing left to run.
 	m.ended, m.hasResult, m.done = true, true, true
 	result := *left.Result
 	if result.OutputAddr != "" {

@@ -74,7 +74,7 @@ type Config struct {
 	ID                  task.NodeID
 	Name, Zone, Version string
 	Capacity            task.Capacity     // Capacity usually comes from health.MeasureCapacity.
-	Attributes          map[string]string // Attributes is optional.
+	Attributes          map[string]string // Attributes, if any, are sent to the leader as node properties.
 	OutputAddr          string            // OutputAddr is the host:port where this node serves task output.
 	Runtime             runtime.Runtime
 	Images              images.Provider
@@ -276,8 +276,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 // or when ctx ends. Until the process exits, the agent keeps its lease and continues all its other work.
 func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
-// crashIfKilled simulates the death of the process if ctx was cancelled with ErrKilled. It then stops all writes to the
-// journal and to the task output on disk, and returns ErrKilled. In any other case it returns nil.
+// crashIfKilled simulates the death of the process if ctx was cancelled with ErrKilled. To do so, it stops all writes
+// to the journal and to the task output on disk, and returns ErrKilled. In any other case it returns nil.
 func (a *Agent) crashIfKilled(ctx context.Context) error {
 	if !errors.Is(context.Cause(ctx), ErrKilled) {
 		return nil
@@ -329,9 +329,11 @@ func (a *Agent) prepareOnce(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// Remove the previous process's leftover containers in the background. On a busy machine, removing them here
-		// could take so long that the node's lease would expire. No leftover runs an attempt, because the agent can
-		// resume its registration only if its journal is intact and lists every running attempt.
+		// The agent's lease has survived the restart. Remove the previous process's leftover containers in the
+		// background, because waiting for that on a busy machine could let the lease expire.
+		//
+		// This is safe, because none of those containers runs an attempt. The lease survives only if the journal is
+		// intact, so the agent has already taken over every running attempt.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

@@ -73,8 +73,8 @@ func TestOutputStaysWhenARepeatedResultIsStale(t *testing.T) {
 		c.settings(func() { c.noAcks = true })
 		tok := c.assign("t1", command("spew 100000"))
 		c.result(tok, 5*time.Second)
-		// The result was committed, but the answer was lost, so the repeated one is
-		// stale.
+		// Pretend that the leader has stored the result, but its acknowledgement was lost. The agent sends the result
+		// again, and the leader answers "stale", because it no longer needs the attempt.
 		c.settings(func() { c.noAcks, c.stale = false, true })
 		c.until("a repeat", 2*resendAfter, func() bool { return c.agent.reporter.Unacknowledged() == 0 })
 		if entries, _ := c.spool.Usage(); entries != 1 {
@@ -103,7 +103,8 @@ func TestRunningIsToldOnlyOfProgramsThatGoOn(t *testing.T) {
 	})
 }
 
-// Whoever attaches to a program with input waits for the report that it runs.
+// The agent normally waits a moment before it tells the leader that a program is running. If the program's stdin is
+// open, the agent must report at once, because a caller cannot send input until the report has arrived.
 func TestRunningIsToldAtOnceOfProgramsWithInput(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		spec := command("sleep 2s")
@@ -123,7 +124,7 @@ func TestOutcomesAreReported(t *testing.T) {
 		want   task.Outcome
 		code   int
 		reason string
-		run    int // programs that ran
+		run    int // run is how many times the program is expected to start.
 	}{
 		{name: "exit 0", spec: command("exit 0"), want: task.Exited, run: 1},
 		{name: "exit 255", spec: command("exit 255"), want: task.Exited, code: 255, run: 1},
@@ -169,7 +170,9 @@ func TestOutcomesAreReported(t *testing.T) {
 					t.Errorf("got %d programs alive when the result came, want none", n)
 				}
 				time.Sleep(3 * time.Second)
-				if n := c.results(tok); n != 1 && (n != 2 || !strings.Contains(tc.reason, "hangs")) { // the watch of a start that hangs reports before its runner does
+				// A start that hangs may be reported twice: first by the timer that detects the hang, and then by the
+				// goroutine that was stuck.
+				if n := c.results(tok); n != 1 && (n != 2 || !strings.Contains(tc.reason, "hangs")) {
 					t.Errorf("got %d results, want 1", n)
 				}
 				if n := c.engine.left(); n != 0 {
@@ -261,7 +264,8 @@ func TestLostAnswerToStartCanNotStartTheProgramLater(t *testing.T) {
 			t.Errorf("got a program that started after its attempt was reported lost")
 		}
 
-		// Killing a program that does not run yet is not enough to report it.
+		// The agent must not report the result until it has removed the container. Killing the program is not enough,
+		// because the engine may not have started it yet, and could still do so.
 		c.engine.fail("remove", errors.New("busy"))
 		tok = c.assign("t2", command("sleep 1h"))
 		time.Sleep(20 * time.Second)
@@ -306,7 +310,9 @@ func TestRemovalIsRepeatedAndNeverHoldsUpTheResult(t *testing.T) {
 func TestContainerThatCanNotBeRemovedIsLeftToTheSweeper(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
-		time.Sleep(7 * time.Second) // between the sweeper's regular runs
+		// The sweeper removes leftover containers once a minute, and on request. Shift the test by a few seconds, so
+		// that the agent does not give up on the removal just as a regular sweep is due.
+		time.Sleep(7 * time.Second)
 		c.engine.fail("remove", errors.New("device or resource busy"))
 		tok := c.assign("t1", command("exit 0"))
 		c.result(tok, time.Second)
@@ -319,7 +325,9 @@ func TestContainerThatCanNotBeRemovedIsLeftToTheSweeper(t *testing.T) {
 
 func TestContainerOfALostCreateIsSwept(t *testing.T) {
 	inBubble(t, func(c *cluster) {
-		tok := c.assign("t1", task.Spec{Image: "slow"}) // has an attempt
+		// The engine gets two containers. The sweeper must keep the first, because the agent knows its attempt, which
+		// is still waiting for its image. The second belongs to no known attempt and must be removed.
+		tok := c.assign("t1", task.Spec{Image: "slow"})
 		other := task.AttemptID{Task: "t2", Attempt: 1, Epoch: tok.Epoch}
 		for _, made := range []task.AttemptID{tok, other} {
 			if _, err := c.engine.Create(t.Context(), runtime.StartRequest{AttemptID: made}); err != nil {

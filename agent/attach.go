@@ -106,8 +106,9 @@ func (a *Agent) EndSaved(id task.AttemptID) {
 	_ = a.supervisor.Stop(id, &runner.Stopped{Outcome: task.Paused}, task.NoGrace)
 }
 
-// AwaitHosts waits until an attempt's network allowlist is in effect in the given version or a later one. It returns
-// the hosts that the allowlist has kept the attempt from reaching. It implements server.HostLists.
+// AwaitHosts waits until a change to an attempt's network allowlist has taken effect. Each change has a version number,
+// and AwaitHosts waits for the given version or a later one. It returns the hosts that the attempt has tried to reach
+// but was not allowed to. It implements server.HostLists.
 func (a *Agent) AwaitHosts(ctx context.Context, id task.AttemptID, version uint64) ([]task.RefusedHost, error) {
 	r := a.supervisor.awaitUnended(ctx, id)
 	if r == nil {

@@ -81,8 +81,8 @@ func applyRandomEvent(c *cluster, random *rand.Rand, step int) {
 	}
 }
 
-// checkHello checks that an agent that registers anew (epoch 0) lists all its running attempts in h. The Hello is the
-// agent's first message on a connection. checkHello is called at the moment when the leader receives it.
+// checkHello checks h, the agent's first message on a connection, at the moment when the leader receives it. An epoch
+// of 0 in h means that the agent registers anew. In that case, h must list all attempts that are running on the agent.
 func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 	if h.epoch != 0 {
 		return

@@ -11,9 +11,11 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// A result that the container can repeat is written to the journal only if the leader
-// does not answer soon. One that refers to output in the spool is written before the
-// leader gets it.
+// This test checks when the agent writes a result to its journal on disk:
+//   - If a restarted agent could read the result from the container again, the write is delayed. It happens only if the
+//     leader does not acknowledge the result soon.
+//   - Any other result is written before it is sent to the leader. An example is a result whose output is so long that
+//     the agent keeps it in a file.
 func TestResultIsWrittenDownInTime(t *testing.T) {
 	for name, tt := range map[string]struct {
 		script string
@@ -29,7 +31,9 @@ func TestResultIsWrittenDownInTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				time.Sleep(2 * time.Second) // because time 0 means no contact, and so no lease to resume
+				// Let the agent hear from the leader again after the test's clock has left 0. The journal stores the
+				// time of the last contact. A restarted agent would read 0 as "never", and would not resume its lease.
+				time.Sleep(2 * time.Second)
 				c.settings(func() { c.noAcks = true })
 				tok := c.assign("t1", command(tt.script))
 				c.result(tok, 5*time.Second)

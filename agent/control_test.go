@@ -13,7 +13,7 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// control is one control node.
+// control is a fake control node, to which the agent under test connects.
 type control struct {
 	rpc.UnimplementedSessionsServer
 	*cluster
@@ -26,8 +26,9 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 		return err
 	}
 	c := n.cluster
-	// After a cut, the simulated network also delivers a Hello that the agent gave up long ago, and then the end of its
-	// stream. The real leader recognises it by Hello.replaces.
+	// Ignore a connection that the agent has given up long ago. When a network outage ends, the simulated network still
+	// delivers such a connection's first message (the Hello), and then closes the stream. The short sleep fails if the
+	// stream is closed. A real leader detects an outdated Hello by its field "replaces" instead.
 	if c.net.Dropped() > 0 && wait.Sleep(stream.Context(), time.Nanosecond) != nil {
 		return nil
 	}
@@ -143,8 +144,8 @@ func (c *cluster) hear(stream rpc.Sessions_SessionServer, m *ecsv1.AgentMessage)
 // cutOff disconnects the agent from all control nodes.
 func (c *cluster) cutOff() { c.net.Isolate("a1") }
 
-// elect makes another control node the leader of the next term. If dead is set, the old
-// leader does not answer any more; otherwise it closes its sessions.
+// elect makes the named control node the leader of the next Raft term. If dead is true, the old leader crashes and
+// stops answering. Otherwise the old leader closes its connections to the agent, and then accepts new ones.
 func (c *cluster) elect(name string, dead bool) {
 	c.mu.Lock()
 	old := c.leader
@@ -156,12 +157,13 @@ func (c *cluster) elect(name string, dead bool) {
 		c.net.Host(old).Crash(true)
 		return
 	}
-	synctest.Wait() // a server can only be stopped once it serves
+	synctest.Wait() // Wait until the gRPC server has begun to serve, because it cannot be stopped before that.
 	c.servers[old].Stop()
 	c.serve(old)
 }
 
-// command returns a task that runs a script, see engine.
+// command returns a task that runs a script in the fake container engine, for example "sleep 2s;exit 3". The comment on
+// the type engine lists the possible steps.
 func command(script string) task.Spec {
 	return task.Spec{Image: "program", Command: strings.Fields(strings.ReplaceAll(script, ";", " ; "))}
 }
@@ -175,7 +177,8 @@ func has(attemptIDs []task.AttemptID, tok task.AttemptID) bool {
 	return slices.Contains(attemptIDs, tok)
 }
 
-// judgeLease ends the epoch like a leader.
+// judgeLease marks the agent's registration as expired if the agent has been out of contact for longer than its lease
+// plus a safety margin, as a real leader does. It has no effect unless the test has set c.enforceLease.
 func (c *cluster) judgeLease() {
 	if c.enforceLease && time.Since(c.lastResponse[c.epoch]) >= task.DefaultLease+task.LeaseMargin {
 		c.expired = true

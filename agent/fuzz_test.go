@@ -14,7 +14,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// maxMessages limits the messages of one stream that are tried.
+// maxMessages is the maximum number of messages that are decoded from one fuzz input.
 const maxMessages = 16
 
 // controlMessages decodes as many messages as possible from a string of bytes.
@@ -33,8 +33,8 @@ func controlMessages(text []byte) (all []*ecsv1.ControlMessage) {
 	return all
 }
 
-// FuzzControlStream sends arbitrary messages of a leader on a session. The agent must
-// survive, reconnect, and then run a task.
+// FuzzControlStream makes the fake leader send arbitrary messages to the agent. The agent must not crash. Afterwards it
+// must reconnect if necessary, and run a task.
 func FuzzControlStream(f *testing.F) {
 	tok := &ecsv1.Token{Task: "t1", Attempt: 1, Epoch: 10}
 	spec := wire.FromSpec(command("exit 0").WithDefaults(task.V2, false))
@@ -65,7 +65,8 @@ func FuzzControlStream(f *testing.F) {
 		all := controlMessages(text)
 		inBubble(t, func(c *cluster) {
 			c.connected(10 * time.Second)
-			c.engine.fail("create", errors.New("nothing runs here")) // programs are not the subject of this test
+			// Keep the random messages from starting programs. This test is only about the handling of messages.
+			c.engine.fail("create", errors.New("nothing runs here"))
 			for _, m := range all {
 				c.mu.Lock()
 				line := c.stream

@@ -13,8 +13,8 @@ const (
 	reservationLifetime = 30 * time.Second
 )
 
-// admit grants or refuses the waiting reservations, oldest first. It also returns the unmet ones, which keep waiting
-// because the disk has too little free space for them.
+// admit decides about the waiting reservations, oldest first. The result answers holds an action for each one that is
+// granted or refused. The result unmet lists those that keep waiting because the disk has too little free space.
 //
 // The parameter earlier holds the actions that Decide has chosen so far. The parameter freeing is true if space is
 // being freed without evicting a task, for example by removing unused images.
@@ -59,8 +59,10 @@ func (r *ReservationState) recordAnswer(err error, now time.Time) {
 	}
 }
 
-// answer decides whether r keeps waiting for disk space, is granted or is refused. If wait is false, a nil error means
-// that r is granted. The parameter freeing is true if space is being freed without evicting a task.
+// answer decides about the reservation r. If wait is true, r keeps waiting for disk space. Otherwise r is granted if
+// err is nil, and refused if it is not.
+//
+// The parameter freeing is true if space is being freed without evicting a task.
 func (s *State) answer(r *ReservationState, freeing bool) (wait bool, err error) {
 	fits := s.has(s.neededFor(r).plus(s.reservedByOthers(r)))
 	switch {
@@ -129,8 +131,8 @@ func (s *State) reservedByOthers(r *ReservationState) (total Amount) {
 		if other == r || other.Kind == SaveCopy || !other.granted() || other.waiting() {
 			continue
 		}
-		// Another reservation is normally respected only for reservationLifetime. But a download that has already
-		// filled the disk once respects all other reservations, so that it does not fill the disk again.
+		// Normally, r may use the space of a reservation that is older than reservationLifetime. But if r is the retry
+		// of a download that has filled the disk, r must leave that space alone too, or it could fill the disk again.
 		if r.Overflowed || s.Now.Sub(other.GrantedAt) < reservationLifetime {
 			total = total.plus(other.Need)
 		}

@@ -35,9 +35,9 @@ type Cache interface {
 	DropPartial(ctx context.Context) error
 	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
 	RemoveUnused(ctx context.Context) (removed bool)
-	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. The argument lack is
-	// the disk space that should be freed. RemoveIdle removes nothing if all idle images together would free only a
-	// small part of lack.
+	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. The argument lack
+	// says how much disk space should be freed. If all such images together are much smaller than that amount, removing
+	// them would hardly help, so RemoveIdle removes nothing.
 	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 

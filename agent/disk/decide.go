@@ -11,13 +11,13 @@ import (
 
 const (
 	// releaseTimeout is how long a cancelled download or save may take to delete the files that it has written. After
-	// that time, Decide stops counting on that space.
+	// that time, Decide no longer expects their space to become free.
 	releaseTimeout = 15 * time.Second
-	// removalTimeout is how long the removal of an ended task's files may take. After that time, Decide stops counting
-	// on that space.
+	// removalTimeout is how long the removal of an ended task's files may take. After that time, Decide no longer
+	// expects their space to become free.
 	removalTimeout = 30 * time.Second
-	// recoveryTimeout ends a shortage even if the free space never rises to levelRecovered. The shortage ends once the
-	// free space has stayed at or above levelMinimum for this long.
+	// recoveryTimeout is how long the disk must have had the minimum free space for a shortage to end. The shortage
+	// ends sooner if the free space rises well above the minimum, to levelRecovered.
 	recoveryTimeout = time.Minute
 )
 
@@ -67,8 +67,8 @@ func (s *State) neededForTasks() Amount {
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations returns the actions that cancel downloads and saves before they use up the space that tasks need. The
-// writing of input files is never cancelled, because it reserves space for each piece before writing it.
+// revocations returns the actions that cancel downloads and saves before they use up the space that tasks need. An
+// upload of input files is never cancelled, because an upload reserves the space for each piece before writing it.
 func (s *State) revocations() (actions []Action) {
 	for i, r := range s.Reservations {
 		switch {
@@ -172,8 +172,8 @@ func (s *State) whyUnhealthy(evicting bool) string {
 	return ""
 }
 
-// evictionIsRunning reports whether the node is waiting for an evicted task to free its space. Either a sandbox is in
-// its grace period, or the container of an evicted task is being removed.
+// evictionIsRunning reports whether the node is waiting for an evicted task to free its space. Either an evicted
+// sandbox still has time to delete files, or the container of an evicted task is being removed.
 func (s *State) evictionIsRunning() bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
 		return t.isBeingEvicted() && (!t.ended() || s.isBeingRemoved(&t))

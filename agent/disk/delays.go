@@ -8,9 +8,9 @@ import (
 // dropped once it has not grown for this long.
 const delayMemory = 10 * time.Minute
 
-// delays adds up how long each owner has kept other owners waiting. The node takes no new tasks while an evicted
-// sandbox is in its grace period, so that time counts against the sandbox's owner. Decide gets the totals as
-// State.DelayCaused.
+// delays adds up how long each owner has kept other owners waiting. Before a sandbox is ended for filling the disk, it
+// gets a grace period in which to delete files. The node takes no new tasks meanwhile, so that time counts against the
+// sandbox's owner. Decide gets the totals as State.DelayCaused.
 type delays struct {
 	total     map[string]time.Duration // total maps each owner to the delay that the owner has caused.
 	lastAdded map[string]time.Time     // lastAdded maps each owner to the time when the total last increased.
@@ -21,8 +21,8 @@ func newDelays() delays {
 	return delays{total: map[string]time.Duration{}, lastAdded: map[string]time.Time{}}
 }
 
-// update charges the time since its previous call to each owner who has a sandbox in its grace period. An owner is
-// charged only while another owner has tasks on the node, or has tasks queued for it.
+// update adds the time since its previous call to the total of each owner whose sandbox is being evicted. The time
+// counts only if a different owner has tasks on the node, or has tasks queued for the node.
 func (d *delays) update(s *State) {
 	elapsed := s.Now.Sub(d.updatedAt)
 	d.updatedAt = s.Now

@@ -17,8 +17,8 @@ const (
 	// download ends.
 	taskEndTimeout = 2 * time.Minute
 
-	// longGrace is the grace period in which an evicted sandbox may delete files, if no other owner needs the node. The
-	// sandbox is ended if the space is still needed afterwards.
+	// longGrace is the normal grace period: the time that an evicted sandbox gets to delete files. The sandbox is ended
+	// if the space is still needed afterwards. The period can be shorter if other owners need the node.
 	longGrace = 5 * time.Minute
 	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
@@ -26,8 +26,8 @@ const (
 	// the owner's sandboxes get no grace period while others need the node. The limit applies to the sum over all
 	// recent shortages, so that an owner can't stall the node by filling the disk again and again.
 	maxDelay = 10 * time.Second
-	// minimumGrace is a short wait that applies even to a sandbox without a grace period. The Manager uses it to kill
-	// the sandbox's writing processes. If they hold deleted files open, that alone may free enough space.
+	// minimumGrace is a short wait that applies even to a sandbox without a grace period. During this wait, the Manager
+	// kills the sandbox's writing processes. If they held deleted files open, that alone may free enough space.
 	minimumGrace = time.Second
 
 	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing.
@@ -57,8 +57,8 @@ func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
 // tasksHaveFilledDisk reports whether some owner's tasks are to blame for the shortage. If something else has filled
 // the disk, such as an operator's files, the result is false and no task is evicted.
 //
-// An owner is to blame if its tasks have written at least significantWrites. Once the free space is below half of the
-// minimum, the smaller amount noticeableWrites is enough.
+// An owner is to blame if its tasks have written enough. For example, on a disk where tasks need 1 GiB free, 512 MiB is
+// enough. Once less than half of that 1 GiB is free, 128 MiB is enough.
 func (u usage) tasksHaveFilledDisk() bool {
 	s := u.state
 	if u.victim < 0 {
@@ -83,9 +83,9 @@ func (s *State) mayEvictFor(r *ReservationState) bool {
 	return r.LastResort && (!s.otherTaskWillEnd(r) || s.timeWithoutProgress(r) > taskEndTimeout)
 }
 
-// justifiesEvictionFor reports whether it is fair to evict the victim so that r gets its space. It is fair only if the
-// victim's owner uses more of the disk than r.Owner would use after getting the space. So a task is never evicted for
-// another task of the same owner.
+// justifiesEvictionFor reports whether it is fair to evict the chosen task, u.victim, so that r gets its space. It is
+// fair only if that task's owner uses more of the disk than r.Owner would use after getting the space. So a task is
+// never evicted for another task of the same owner.
 func (u usage) justifiesEvictionFor(r *ReservationState) bool {
 	s := u.state
 	if u.victim < 0 {
@@ -125,8 +125,8 @@ func (u usage) mustWaitForScans() bool {
 	}
 	for i, t := range s.Tasks {
 		if i == u.victim && s.below(levelCritical) {
-			// The disk is about to be full, so don't wait for a fresh scan of the victim. Finding more of its files
-			// would only confirm the choice.
+			// This task is already the one chosen for eviction, and the disk is about to be full. Don't wait for a
+			// fresh scan of its files, because finding more of them would only confirm the choice.
 			continue
 		}
 		if t.SizeIsStale {
@@ -135,8 +135,9 @@ func (u usage) mustWaitForScans() bool {
 		if u.victim < 0 {
 			continue
 		}
-		// Another owner's task that has just exited may be the one that filled the disk. Its files can no longer be
-		// scanned. If they could be larger than all that the victim's owner uses, wait until they have been removed.
+		// Don't evict the wrong owner's task. The disk may have been filled by a task of another owner that has just
+		// exited, and whose files can no longer be scanned. If those files could be larger than the total of the owner
+		// chosen for eviction, wait until they have been removed.
 		if owner := s.Tasks[u.victim].Owner; t.Owner != owner && t.MaxUnscanned.of(u.resource) > u.byOwner[owner] {
 			return true
 		}
@@ -144,8 +145,8 @@ func (u usage) mustWaitForScans() bool {
 	return false
 }
 
-// victimOwnsMostOfDisk reports whether the victim's owner occupies more than half of the disk. In that case, no scan
-// can reveal an owner who occupies more.
+// victimOwnsMostOfDisk reports whether the owner of the task chosen for eviction occupies more than half of the disk.
+// In that case, no scan can reveal an owner who occupies more.
 func (u usage) victimOwnsMostOfDisk() bool {
 	s := u.state
 	return u.victim >= 0 && u.byOwner[s.Tasks[u.victim].Owner] > s.Size.of(u.resource)/2
@@ -165,9 +166,10 @@ func (u usage) endedTasksFreeEnough() bool {
 	most := u.byOwner[victimOwner]
 	var freed int64
 	for owner, ended := range u.endedByOwner {
-		// The files of ended tasks normally count as freed. They don't count if the disk has been completely full and
-		// they belong to a smaller owner than the victim's. Those tasks have probably failed because of the full disk,
-		// so their retries will need the same space again.
+		// The files of an owner's ended tasks normally count as freed. They don't count if both of these hold:
+		//   - The disk has been completely full.
+		//   - The owner uses less space, ended tasks included, than the owner of the task chosen for eviction.
+		// Such tasks have probably failed because of the full disk, so their retries will need the same space again.
 		if !s.WasFull || ended+u.byOwner[owner] >= most {
 			freed += ended
 		}
@@ -210,8 +212,8 @@ func (s *State) othersWait(owner string) bool {
 	return slices.ContainsFunc(s.QueuedOwners, func(queued string) bool { return queued != owner })
 }
 
-// blockSandboxes returns the actions that block the victim's writes. They also block the same owner's other sandboxes
-// if their files are growing.
+// blockSandboxes returns the actions that block the writes of the sandbox chosen for eviction. Any other sandbox of the
+// same owner is blocked too if its files are growing.
 func (u usage) blockSandboxes() (actions []Action) {
 	s := u.state
 	owner := s.Tasks[u.victim].Owner

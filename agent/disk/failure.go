@@ -41,8 +41,9 @@ type history struct {
 
 	// lowest is the sample with the least free space since the free space fell below levelLow.
 	lowest Sample
-	// writers holds the tasks whose files took a noticeable amount of space when the disk was low. A task is kept here
-	// for failureWindow after it was last seen, even if its container has been removed.
+	// writers holds the tasks whose files were larger than noticeableWrites while the disk was low on space. Each
+	// sample with low space renews the entries of the tasks that are on the disk. An entry is kept for failureWindow
+	// after its last renewal, even if the task's container has been removed.
 	writers map[task.AttemptID]pastWriter
 }
 

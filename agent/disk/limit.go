@@ -104,8 +104,8 @@ func (t *tracked) describeExcess() string {
 func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.scanner.allSince.IsZero() {
-		// All tasks are scanned only while the disk is low on space. That is over, so the sandbox's eviction is
-		// cancelled.
+		// The disk has enough space again, so cancel the sandbox's eviction. A zero allSince shows this, because the
+		// scanner scans all tasks only while the disk is low on space.
 		t.evictionBegan = time.Time{}
 	}
 	if !r.writable && r.kills == 0 {
@@ -152,7 +152,7 @@ func (e enforcer) blockForEviction(ctx context.Context, t *tracked, lacking Reso
 		why = fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files",
 			t.written.Inodes)
 	}
-	// Count the milder kills as done, so that the next one is harsh enough.
+	// killWriters gets harsher with each kill that it has counted. Raise the count to skip the milder stages.
 	t.restriction.kills = max(t.restriction.kills, kills-1)
 	e.killWriters(ctx, t, why+" and may be ended for that")
 }
@@ -190,9 +190,9 @@ func (e enforcer) end(t *tracked, why string) {
 		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.scanner.free.Bytes)
 	t.endedAt = time.Now()
 	t.killed = true
-	// The task may have written more since its last scan. Assume that all writes to the disk since then were its own.
-	// With too low an estimate, Decide would expect too little space from ending this task, and might needlessly evict
-	// a second one.
+	// The task may have written more since its last scan, so add everything that was written to the disk since then.
+	// Overestimating is the safer error. If the size were too low, Decide would expect too little space from ending
+	// this task, and might needlessly evict a second one.
 	t.written = t.written.plus(e.scanner.diskWrites.minus(t.diskWritesAtScan))
 	t.Kill(why)
 }

@@ -10,8 +10,9 @@ import (
 	"ecs/internal/task"
 )
 
-// These constants set the pause between two samples of a disk's free space. The next sample is due before a fast writer
-// could cross the next threshold, or exceed its task's disk limit.
+// These constants set the pause between two samples of a disk's free space. The pause shrinks as the disk fills up, or
+// as a task nears its disk limit. The aim is to take the next sample before a program that writes at full speed could
+// make any action necessary.
 const (
 	// writeSpeed is the most that a program is assumed to write, in bytes per second.
 	writeSpeed   = 4 << 30
@@ -51,7 +52,7 @@ type shortage struct {
 	belowMinimumAt time.Time // belowMinimumAt is when the free space was last below levelMinimum.
 }
 
-// health summarizes whether the node is unhealthy because of its disks. It is used to detect changes worth reporting.
+// health summarizes the state of the node's disks. The node is told about its disks only when this summary changes.
 type health struct {
 	unhealthy bool
 	// short is true if a disk has less free space than tasks need. The node can be unhealthy even if short is false,
@@ -158,8 +159,8 @@ func (l *loop) decideSoon() {
 	}
 }
 
-// decideIfLow brings l.history up to date by calling decide. The history records only times of low space, so the call
-// is skipped if all disks have plenty.
+// decideIfLow checks the disks at once if any of them is low on space. The check updates l.history, which records the
+// times of low space. If no disk is low, there is nothing to record.
 func (l *loop) decideIfLow() {
 	if slices.ContainsFunc(l.sample(), func(v volume) bool { return v.below(levelLow) }) {
 		l.decide()
@@ -270,9 +271,10 @@ func (l *loop) recordShortage(s *State) {
 	l.shortages[s.Device] = current
 }
 
-// setUnhealthy tells the node why its disks make it unhealthy. An empty reason means that the disks are fine. A change
-// that affects only the text, such as the number of free bytes in it, is not passed on. Each new text would cost a
-// write to the cluster's Raft log.
+// setUnhealthy tells the agent why it must stop taking tasks. An empty reason means that the disks are fine.
+//
+// The reason is passed on only if the state of the disks has changed, not just a detail of the text such as the number
+// of free bytes. Each new text would cost a write to the cluster's Raft log.
 func (l *loop) setUnhealthy(reason string) {
 	now := health{unhealthy: reason != "", short: len(l.shortages) > 0}
 	if now == l.reported {

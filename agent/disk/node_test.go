@@ -122,8 +122,8 @@ func (n *testNode) attempts() (map[task.AttemptID]*Attempt, error) {
 			continue
 		}
 		a := &Attempt{Owner: p.owner, Container: p, Limit: p.limit * mib, HasImage: true, Kill: p.kill, Log: n.cfg.Log}
-		// As in a real agent, there is a delay between the program's exit and the attempt being reported as ended.
-		// During that delay, Written already returns 0.
+		// As in a real agent, the attempt is reported as ended only some time after its program has exited. During that
+		// time, a scan of the program's files already finds nothing.
 		a.Ended = p.ended() && time.Since(p.endedAt) > removalTakes/2
 		if p.image != "" {
 			a.Layers = []Layer{{Dir: p.image, Size: Amount{Bytes: 4000 * mib}}}

@@ -36,9 +36,9 @@ func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.
 	return used, total
 }
 
-// reportedSize holds the size of a task's files that DiskUse reports. DiskUse makes its own scans, apart from those
-// that enforce limits and choose tasks to evict. Otherwise a task's owner could delay the enforcement by repeatedly
-// asking for metrics.
+// reportedSize holds the size of a task's files that DiskUse reports. DiskUse does not share its scans with the code
+// that enforces limits and chooses tasks to evict. Every scan is followed by a pause, so with shared scans a task's
+// owner could delay the enforcement by repeatedly asking for metrics.
 type reportedSize struct {
 	last atomic.Pointer[runtime.Written]
 	busy atomic.Bool // busy is true during a scan and for a pause after it. No new scan starts meanwhile.

@@ -20,8 +20,8 @@ const (
 	// Input reserves space for the files that a caller sends for a task.
 	Input
 	// SaveCopy reserves space for the temporary copy of a sandbox's files that is made while the sandbox is saved. A
-	// save also works without the copy, so such a request never waits for space, and nothing is removed for it. The
-	// Manager can revoke a SaveCopy.
+	// save also works without the copy. So if the space is not free, the Manager refuses the request at once, instead
+	// of freeing space for it. The Manager can revoke a SaveCopy.
 	SaveCopy
 )
 

@@ -148,8 +148,8 @@ func (s Sample) inBytes(inodes int64) int64 {
 	return int64(float64(inodes) / float64(max(1, s.Size.Inodes)) * float64(s.Size.Bytes))
 }
 
-// scarcer returns the resource, Bytes or Inodes, of which more is missing. The parameter lack holds the missing
-// amounts. To make the two comparable, each is taken as a fraction of the disk's capacity.
+// scarcer returns Bytes or Inodes, whichever the disk lacks more. The parameter lack says how many of each are missing.
+// The two amounts are compared as fractions of the disk's capacity.
 func (s Sample) scarcer(lack Amount) Resource {
 	if s.inBytes(lack.Inodes) > lack.Bytes {
 		return Inodes

@@ -61,8 +61,8 @@ type scanner struct {
 	free  Amount // free is the disk's free space at the last sample.
 	short bool   // short is true while the disk has too little free space for the node to accept tasks.
 	// diskWrites estimates how much has been written to the whole disk so far. It adds up every decrease in free space
-	// between two samples, and never shrinks. No single task can have written more in a period than diskWrites has
-	// grown, unless files were deleted at the same time.
+	// between two samples, and never shrinks. If diskWrites grows by 1 GiB, no task can have written more than 1 GiB in
+	// that time, unless files were deleted meanwhile.
 	diskWrites Amount
 	// previousDiskWrites is the value that diskWrites had one sample earlier.
 	previousDiskWrites Amount
@@ -83,7 +83,8 @@ type tracked struct {
 	*Attempt
 	id      task.AttemptID
 	written Amount // written is the size of the attempt's files at their last scan.
-	// growth is how much the files have grown since their first complete scan after scanner.allSince.
+	// growth is how much the files have grown while the scanner has been scanning all tasks to find who fills the disk.
+	// It counts from the attempt's first complete scan in that period.
 	growth Amount
 
 	scanning  bool
@@ -94,10 +95,10 @@ type tracked struct {
 	// foundNothing is true if the last scan found no files, as happens after the program has exited.
 	foundNothing bool
 
-	// diskWritesAtStart is the estimate of all writes to the disk, scanner.diskWrites, from just before the attempt
-	// appeared. The attempt can have written at most the difference to the current estimate.
+	// diskWritesAtStart is the value of scanner.diskWrites just before the attempt appeared. So the attempt has written
+	// at most scanner.diskWrites - diskWritesAtStart.
 	diskWritesAtStart Amount
-	// diskWritesAtScan is the same estimate from when the last scan of the attempt's files began.
+	// diskWritesAtScan is the value that scanner.diskWrites had when the last scan of the attempt's files began.
 	diskWritesAtScan Amount
 
 	// evictionBegan is when the attempt was ended, or blocked from writing, to free disk space. It is zero if neither
@@ -195,8 +196,9 @@ func (sc *scanner) setScanAll(on bool) {
 	}
 }
 
-// sizeIsStale reports whether the known size of a running attempt's files is unreliable. A size is reliable only while
-// all tasks are being scanned, and only if a scan has completed since that began.
+// sizeIsStale reports whether the known size of a running attempt's files is unreliable. Sizes are reliable only in a
+// period in which the scanner scans all tasks. The attempt's last scan must have finished within the current period,
+// and must not have timed out.
 func (sc *scanner) sizeIsStale(t *tracked) bool {
 	return t.isRunning() && (sc.allSince.IsZero() || t.scannedAt.Before(sc.allSince) || t.timedOut)
 }
@@ -302,10 +304,10 @@ func (sc *scanner) finish(result scanResult) (matters bool) {
 		// meanwhile, so the scan may have missed files that are still on disk.
 		return false
 	}
-	// In two cases, the new size must not replace a larger previous one:
+	// In two cases the new size may be too low, so keep the previous size if it is larger:
 	//   - The scan found no files, because the program has just exited. The files are still on the disk.
-	//   - The scan of a sandbox that has written too much is incomplete. A size that is too low could allow the sandbox
-	//     to write again.
+	//   - The scan is incomplete, and the task is a sandbox that has written too much. With too low a size, the sandbox
+	//     would seem to have deleted files, and could be allowed to write again.
 	t.foundNothing = size.isZero()
 	if t.foundNothing && t.written.Inodes > 0 || result.err != nil && t.restriction.kills > 0 {
 		size = size.atLeast(t.written)

@@ -14,8 +14,8 @@ type State struct {
 
 	// WasShort is true if the previous sample showed a shortage, that is, less free space than tasks need.
 	WasShort bool
-	// BelowMinimumAt is the time of the last earlier sample whose free space was below levelMinimum. It is always set
-	// if WasShort is true.
+	// BelowMinimumAt is when the free space was last below levelMinimum, not counting the current sample. It is always
+	// set if WasShort is true.
 	BelowMinimumAt time.Time
 	// WasFull is true if, during the current shortage, the disk has been so full that writes probably failed.
 	WasFull bool
@@ -31,8 +31,8 @@ type State struct {
 	// QueuedOwners lists the owners of queued tasks that could run on this node if it were healthy. The list may be
 	// incomplete.
 	QueuedOwners []string
-	// DelayCaused says, for each owner, how long that owner has recently kept other owners waiting. An owner causes
-	// such a delay during the grace period of an evicted sandbox, because the node takes no new tasks meanwhile.
+	// DelayCaused says, for each owner, how long that owner has recently kept other owners waiting. Others have to wait
+	// while an evicted sandbox is given time to delete files, because the node takes no new tasks meanwhile.
 	DelayCaused map[string]time.Duration
 }
 
@@ -71,10 +71,11 @@ type Task struct {
 
 	// Written is the size of the task's own files at their last scan.
 	Written Amount
-	// SizeIsStale is true if the task is running, and Written may be too old or too low to rely on. It becomes false
-	// when a scan of the task's files completes after State.ScanningAllSince.
+	// SizeIsStale is true if the task is running and Written is unreliable, because the last scan is old or incomplete.
+	// It becomes false when the Manager is scanning all tasks and has completed a scan of this one.
 	SizeIsStale bool
-	// Growth is how much the task's files have grown since their first complete scan after State.ScanningAllSince.
+	// Growth is how much the task's files have grown while the Manager has been scanning all tasks. It counts from the
+	// task's first complete scan in that period.
 	Growth Amount
 	// MaxUnscanned is an upper bound for the size of the task's files. It is set only after the program has exited,
 	// when the files can no longer be scanned but still occupy the disk.

@@ -4,17 +4,18 @@ import (
 	"cmp"
 )
 
-// An owner is blamed for a shortage only if its tasks have written enough. Evicting the tasks of an owner who has
-// written less would free too little.
+// An owner is blamed for a shortage only if its tasks have written at least one of these amounts. Evicting the tasks of
+// an owner who has written less would free too little. Both are fractions of the minimum free space that tasks need.
 const (
-	// significantWrites is the amount that normally applies. It is 512 MiB on a disk of 20 GiB or more.
+	// significantWrites is how much an owner must normally have written. It is 512 MiB on a disk of 20 GiB or more.
 	significantWrites level = 1.0 / 2
-	// noticeableWrites applies to a severe shortage. It is 128 MiB on a disk of 20 GiB or more.
+	// noticeableWrites replaces significantWrites in a severe shortage. It is 128 MiB on a disk of 20 GiB or more.
 	noticeableWrites level = 1.0 / 8
 )
 
-// blameShare is the fraction of the disk that an owner must use to be blamed for filling it. For an eviction, the
-// owner's files and images both count. For the cause of a failed program, only the files count.
+// blameShare is the fraction of the disk that an owner must use to be blamed for filling it. When the Manager decides
+// whether to evict a task, it counts the owner's files and images. When it decides whether a failed program has filled
+// the disk itself, it counts only the owner's files.
 const blameShare = 1.0 / 10
 
 // usage says how much of a disk each task and each owner occupies. All amounts are in bytes, or all are in inodes,
@@ -95,9 +96,11 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 
 // chooseVictim returns the index of the task to evict if space has to be freed, or -1 if there is none.
 //
-// The victim belongs to the owner who uses the most space. It is that owner's largest running task without a disk
-// limit. Tasks with a limit are spared, because they use only what they asked for. But if the owner's tasks without a
-// limit are all smaller than noticeableWrites, the victim is simply the owner's largest task.
+// It first picks the owner who uses the most space. Among that owner's running tasks, it picks:
+//
+//  1. The largest task without a disk limit, if its size is at least noticeableWrites. Tasks with a limit are spared
+//     if possible, because they use only what they asked for.
+//  2. Otherwise the largest task, with or without a limit.
 func (u usage) chooseVictim() int {
 	s := u.state
 	noticeable := s.at(noticeableWrites).of(u.resource)

@@ -216,9 +216,10 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the uploaded archive, or an error if the archive has not arrived. If the
-// node's disk or the object store made the last upload fail, the error says so. Any other error includes the argument
-// why, which names the timeout that has expired.
+// end stops waiting and returns the path of the uploaded archive, or an error if the archive has not arrived.
+//
+// The parameter why says which timeout has expired, and normally becomes part of the error. But if the last upload
+// failed because of the node's disk or the object store, the error reports that failure instead.
 func (a *Arrival) end(why string) (string, error) {
 	if path := a.Close(); path != "" {
 		return path, nil

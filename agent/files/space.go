@@ -64,12 +64,13 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves disk space so that the tar can grow by another piece (see disk.NextPiece). The reservation
-// is the sum of:
+// reserveNextPiece reserves disk space so that the tar can grow by another piece. disk.NextPiece chooses the size of
+// the piece. writeSize is the size of the current Write, whose data is not on the disk yet.
 //
-//   - writeSize + piece, for the part of the tar that is not on the disk yet. writeSize is the size of the current
-//     Write.
-//   - f.reservedUpTo, for the files that will be unpacked from the whole tar.
+// The reservation covers both the tar and the files that will be unpacked from it:
+//
+//	for the tar:        writeSize + piece
+//	for unpacking it:   the size of the whole tar, including the new piece
 func (f *tarFile) reserveNextPiece(writeSize int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
 	f.reservedUpTo = f.size.Bytes + piece

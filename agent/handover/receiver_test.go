@@ -117,7 +117,7 @@ func (r *runningReceiver) await() *ecsv1.Taken {
 			got = a
 			return nil
 		}); got != nil {
-			_ = err // The only possible error is the one above, which stops after the first result.
+			_ = err // Ignore the error. The callback above returns it only to stop SendResults after one result.
 			return got
 		}
 		select {

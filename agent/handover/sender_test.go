@@ -16,7 +16,8 @@ import (
 
 const timeLimit = 2 * time.Minute
 
-// handingOn runs f during the handover of an agent whose spool has output.
+// handingOn starts the handover of an agent that holds one task's output, and calls f while the handover runs. The
+// channel ended is closed when the handover has finished.
 func handingOn(t *testing.T, f func(t *testing.T, a *Sender, ended <-chan struct{})) {
 	synctest.Test(t, func(t *testing.T) {
 		s := spoolIn(t, t.TempDir())
@@ -37,7 +38,7 @@ func TestHandoverLastsUntilTheLeaderSaysSo(t *testing.T) {
 	handingOn(t, func(t *testing.T, a *Sender, ended <-chan struct{}) {
 		time.Sleep(firstReportTimeout - time.Second)
 		a.Update(&ecsv1.HandedOn{Total: 2, Bytes: 200})
-		time.Sleep(firstReportTimeout) // longer than the wait for the first message
+		time.Sleep(firstReportTimeout) // This timeout must not apply any more, because the first report has arrived.
 		if wait.IsClosed(ended) {
 			t.Fatal("the handover ended before the leader had finished")
 		}
@@ -49,7 +50,8 @@ func TestHandoverLastsUntilTheLeaderSaysSo(t *testing.T) {
 	})
 }
 
-// A new leader starts again, and then its last message ends the handover.
+// If the leader changes during a handover, the new leader counts the progress from zero. The handover ends when the new
+// leader reports that it is over.
 func TestHandoverGoesOnWithAnotherLeader(t *testing.T) {
 	handingOn(t, func(t *testing.T, a *Sender, ended <-chan struct{}) {
 		a.Update(&ecsv1.HandedOn{Total: 5, Moved: 3})
@@ -58,7 +60,7 @@ func TestHandoverGoesOnWithAnotherLeader(t *testing.T) {
 			t.Errorf("got %+v, want the second leader's count", now)
 		}
 		a.Update(&ecsv1.HandedOn{Total: 2, Moved: 2, Over: true})
-		a.Update(&ecsv1.HandedOn{Total: 2, Moved: 2, Over: true}) // sends it twice
+		a.Update(&ecsv1.HandedOn{Total: 2, Moved: 2, Over: true}) // A repeated final report must do no harm.
 		synctest.Wait()
 		if !wait.IsClosed(ended) {
 			t.Error("the handover did not end with the leader's message")
@@ -87,7 +89,8 @@ func TestHandoverIsBounded(t *testing.T) {
 	}
 }
 
-// Only the agent with a grant may read an output. The read may arrive before the grant.
+// Another agent may read a task's output only if the leader has sent a permission (a grant) for that agent. A read
+// request that arrives before the permission waits for it.
 func TestOnlyWhoTakesAnOutputMayReadIt(t *testing.T) {
 	handingOn(t, func(t *testing.T, a *Sender, _ <-chan struct{}) {
 		m := takeOf("t1", "", nil)
@@ -113,7 +116,7 @@ func TestOnlyWhoTakesAnOutputMayReadIt(t *testing.T) {
 		if took := time.Since(began); took != 2*grantTimeout {
 			t.Errorf("got refusals after %s, want %s", took, 2*grantTimeout)
 		}
-		// The leader may assign it to several agents, and all of them may read it.
+		// The leader may ask several agents to fetch the same output. All of them may then read it.
 		a.Grant(&ecsv1.Grant{Token: m.GetToken(), Node: "second"})
 		for _, node := range []string{"second", "taker"} {
 			if err := a.MayRead(t.Context(), node, tok); err != nil {
