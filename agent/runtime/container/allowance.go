@@ -13,9 +13,13 @@ import (
 // InitPids is how many processes and threads a container may have beyond its task's limit, for PID 1.
 const InitPids = 16
 
-// allowance changes the limits of a running container. It lends a little to a task that has used them up, so
-// that its owner can still run a command or read a file, and withholds process ids while the node is short of
-// them. Its methods may be called concurrently.
+// allowance changes the memory limit and the process limit of a running container. It does so in two cases:
+//
+//   - The task has reached a limit. The limit is raised a little for a while, so that the task's owner can still run a
+//     command or read a file. The extra amount is called a loan.
+//   - The node is short of process IDs. The container's process limit is then lowered.
+//
+// The methods may be called concurrently.
 type allowance struct {
 	procs *processes
 
@@ -23,29 +27,32 @@ type allowance struct {
 	pids, memory int64 // the limits with which the container was created
 	lentMemory   int64
 	lentPids     int64
-	heldPids     int64 // takes the place of pids unless it is 0
+	// heldPids is the lowered process limit while the node is short of process IDs. If it is 0, the limit pids applies.
+	heldPids int64
 }
 
-// assign takes the limits from the container's task.
+// assign stores the container's normal limits, which follow from the task's resources r.
 func (a *allowance) assign(r task.Resources) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pids, a.memory = cmp.Or(r.Pids, task.DefaultPids)+InitPids, cmp.Or(r.Memory, task.DefaultMemory)
 }
 
-// lend lets the container have that many more processes than its limit, in place of those that it was
-// lent before. It also lends the memory for a call, if the container lacks it.
+// lend allows the container pids extra processes on top of its limit. This loan replaces any earlier loan of processes.
+// If the container has too little free memory to run a command or read a file, lend also raises the memory limit.
 func (a *allowance) lend(pids int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.procs.inGVisor() { // its limits apply to gVisor itself, which does not survive reaching them
+	// A gVisor container gets no loans. Its cgroup limits apply to gVisor itself, which dies when it reaches them.
+	if a.procs.inGVisor() {
 		return nil
 	}
 	a.lentPids = pids
 	return errors.Join(a.setPidsLocked(), a.lendMemoryLocked(initwire.MaxLentMemory))
 }
 
-// limitPids does what runtime.Tenant.LimitPids describes. Loans are added to the lower limit.
+// limitPids lowers the container's process limit to most, or restores the normal limit if most is 0. Any processes that
+// lend has granted come on top of that limit.
 func (a *allowance) limitPids(most int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -60,8 +67,8 @@ func (a *allowance) setPidsLocked() error {
 	return cgroup.SetPidsLimit(a.procs.cgroup, cmp.Or(a.heldPids, a.pids)+a.lentPids)
 }
 
-// takeMemoryBack lowers the memory limit as far as the container no longer needs the loan. It reports whether
-// all is back.
+// takeMemoryBack lowers a memory limit that lend has raised, as far as the container's current memory use allows. It
+// reports whether the limit is back at its normal value.
 func (a *allowance) takeMemoryBack() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -23,19 +23,20 @@ const (
 	SignalCodes = 128
 	// KilledCode is the exit code after SIGKILL.
 	KilledCode = SignalCodes + int(unix.SIGKILL)
-	// A frozen init can't report that its container was paused, so Wait checks that every
-	// pauseCheckInterval. Only pauseChecks positive results in a row count, because a kill
-	// freezes the container too.
+	// pauseCheckInterval is how often Wait checks whether something outside ECS, such as `docker pause`, has frozen the
+	// container. ecs-init can't report that, because it is frozen too. The container counts as paused only if it is
+	// frozen in pauseChecks checks in a row, because killing a container also freezes it briefly.
 	pauseCheckInterval = time.Second
 	pauseChecks        = 4
-	// A node may have a thousand idle tasks, so those are checked less often until a result is positive.
+	// idlePauseCheckInterval replaces pauseCheckInterval for a sandbox, until a check finds the sandbox frozen. It is
+	// longer, because a node may have a thousand sandboxes.
 	idlePauseCheckInterval = 20 * time.Second
 	// finalStateTimeout is how long the backend may take to notice that a container has ended.
 	finalStateTimeout = 2 * time.Second
 	finalStatePause   = 20 * time.Millisecond
 )
 
-// Reasons for an interruption.
+// These are texts for runtime.Exit.Interrupted, which says how something other than the agent ended a container.
 const (
 	engineLost = "the engine went away while the program ran"
 	removed    = "the container was removed from outside ECS"
@@ -57,14 +58,16 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	exit.Interrupted = cmp.Or(lost, exit.Interrupted)
 	exit.Shortage = c.shortageOf(exit)
 	exit.User, exit.Usage, exit.ArgsDropped = c.judge.user, c.procs.usage(), c.judge.dropsArgs
-	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone
+	// The usage is empty if ecs-init has ended too, because the container's cgroup is then gone. Fall back to the usage
+	// that was read when the connection to ecs-init broke.
+	if exit.Usage == (task.Usage{}) {
 		exit.Usage = c.link.report.usage
 	}
 	return exit, nil
 }
 
-// await waits until no process of the program is left. lost is the reason if the
-// container had to be ended because it was paused.
+// await waits until no process of the program is left. If something outside ECS pauses the container, await kills the
+// container and returns the reason in lost.
 func (c *container) await(ctx context.Context) (lost string, err error) {
 	usual := pauseCheckInterval
 	if c.isSandbox {
@@ -101,21 +104,23 @@ func (c *container) await(ctx context.Context) (lost string, err error) {
 // exitJudge finds out how the program of a container has ended. It compares the report of init with
 // what the backend has seen, and with what the agent itself has done to the container.
 type exitJudge struct {
-	backend     Backend
-	procs       *processes
-	lease       *lease
-	link        *link
-	stopped     <-chan struct{} // see container
-	argv0, user string          // of the program; empty after an adoption
-	dropsArgs   bool            // see dropsArguments; false after an adoption
+	backend Backend
+	procs   *processes
+	lease   *lease
+	link    *link
+	stopped <-chan struct{} // stopped is closed when the agent kills or removes the container.
+	// argv0 and user are the program's name and user. They are empty if the agent has adopted the container.
+	argv0, user string
+	// dropsArgs is true if the image's ENTRYPOINT ignores the task's command. It is false for an adopted container.
+	dropsArgs bool
 
-	signals atomic.Uint64 // those that the agent has sent, as a bit mask
-	ended   chan struct{} // closed when Backend.Wait has returned and end is set
+	signals atomic.Uint64 // signals has bit n-1 set if the agent has sent signal n to the program.
+	ended   chan struct{} // ended is closed once the result of Backend.Wait is stored in j.end.
 	end     Ended
 }
 
-// watch waits until the backend reports the container's end. As long as init reports, nothing
-// depends on it.
+// watch waits until the backend reports that the container has ended, and stores the result in j.end. If ecs-init
+// reports the program's exit itself, exitOf does not need this result.
 func (j *exitJudge) watch(life context.Context) {
 	j.end.Code, j.end.Err = j.backend.Wait(life)
 	close(j.ended)
@@ -139,8 +144,8 @@ func (j *exitJudge) exitOf(ctx context.Context) (runtime.Exit, error) {
 	return runtime.Exit{}, j.link.report.lost
 }
 
-// exitReported is the exit as reported by init. The backend is asked only about exit codes
-// that a signal from outside may have caused.
+// exitReported converts ecs-init's report of the program's exit into a runtime.Exit. If the exit code stands for a
+// signal that the agent did not send, exitReported asks the backend whether the signal came from outside the container.
 func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.Exit {
 	exit := runtime.Exit{
 		Code:         e.Code,
@@ -149,7 +154,7 @@ func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.E
 		Run:          max(0, e.Ended-e.Started),
 		Output:       max(0, j.link.report.at-e.Ended),
 	}
-	if e.StartedAt != 0 { // else the program was ended before it started
+	if e.StartedAt != 0 { // StartedAt is 0 if the program was ended before it started.
 		exit.StartedAt = time.Unix(0, int64(e.StartedAt))
 	}
 	if e.Signal != 0 {
@@ -167,7 +172,9 @@ func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.E
 			exit.Interrupted = killedBy(sig)
 		}
 	}
-	exit.Repeatable = exit.Interrupted == "" // init does not know of an interruption, so it could not repeat it
+	// A restarted agent gets the exit from ecs-init again. ecs-init does not know of interruptions, so an interrupted
+	// exit could then look different.
+	exit.Repeatable = exit.Interrupted == ""
 	return exit
 }
 
@@ -175,8 +182,8 @@ func killedBy(sig unix.Signal) string {
 	return fmt.Sprintf("the container was killed from outside ECS (%s)", signals.Name(sig))
 }
 
-// exitUnreported is the exit of a container that ended without a report of init. If
-// nothing outside the container ended it, the program did.
+// exitUnreported works out the exit of a container whose ecs-init ended without reporting one. If no other cause is
+// found, the program itself is assumed to have ended the container.
 func (j *exitJudge) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 	exit := runtime.Exit{Code: KilledCode, Signal: "SIGKILL"}
 	if s := j.link.report.started; s != nil {
@@ -224,7 +231,7 @@ func (j *exitJudge) interruptionOf(ctx context.Context) string {
 	case err != nil:
 		return engineLost
 	case j.link.report.started == nil:
-		return unreported // an earlier process of the agent may have ended it
+		return unreported // The agent's previous process may have ended the program.
 	case wait.IsClosed(j.ended) && j.end.Err != nil:
 		return engineLost // the engine was restarted, and has ended its containers
 	}

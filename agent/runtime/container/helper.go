@@ -25,49 +25,59 @@ import (
 )
 
 const (
-	// helperWait is how long a call waits for the helper to connect before the helper counts as dead.
-	// It shares the task's CPU time.
+	// helperWait is how long a call waits for the helper to connect before the helper counts as dead. The helper can be
+	// slow, because it shares the task's CPU time.
 	helperWait = 5 * time.Second
-	// nonceTimeout is shorter, so that a silent connection of a program does not make calls fail.
+	// nonceTimeout is how long a process that has connected may take to send the helper's secret nonce. The task's
+	// program could connect and send nothing, which blocks the real helper for this long. nonceTimeout is therefore
+	// shorter than helperWait, so that waiting calls do not fail.
 	nonceTimeout = time.Second
-	// refusalPause keeps a program that connects again and again from keeping the agent busy.
+	// refusalPause is how long the agent sleeps after it has refused a connection. Without the sleep, a program that
+	// connects in a loop would keep the agent busy.
 	refusalPause = 10 * time.Millisecond
 )
 
-// helperLink is the connection to the helper in a container's init, on which each call has a stream.
-// Like init, the helper connects outwards, because gVisor lets no connection in.
+// helperLink is the agent's connection to a container's helper, the part of ecs-init that serves calls. A call is a
+// request such as running a command or reading a file. Each call has its own stream on the connection.
+//
+// The helper connects to the agent, and not the other way round, because gVisor lets no connection into a container.
 type helperLink struct {
-	life      *Lifetime
-	procs     *processes
-	limits    *allowance
-	pause     *pause
-	dirs      *Dirs
-	dir       string          // has the socket
-	ended     <-chan struct{} // closed when the task's program has ended
-	wanted    bool            // the task accepts commands; set before the container starts
-	isSandbox bool            // the task has no program; set with wanted
-	fresh     bool            // this process has started the container, so its init is not that of an earlier release
+	life   *Lifetime
+	procs  *processes
+	limits *allowance
+	pause  *pause
+	dirs   *Dirs
+	dir    string          // dir is the host directory that holds the helper's socket.
+	ended  <-chan struct{} // closed when the task's program has ended
+	// wanted is true if the task accepts commands. The fields wanted, isSandbox and resources are set when the
+	// container is given its task, before the program starts.
+	wanted    bool
+	isSandbox bool // isSandbox is true if the task has no program.
+	// fresh is true if this agent process has started the container. Its ecs-init is then of the current release.
+	fresh bool
 
-	resources   task.Resources // set with wanted
+	resources   task.Resources // resources holds the task's limits.
 	limitOnce   sync.Once
 	unthrottler *unthrottler
-	conn        atomic.Pointer[net.UnixConn] // that of the latest session
+	conn        atomic.Pointer[net.UnixConn] // conn is the socket of the latest yamux session.
 
 	mu      sync.Mutex
 	session *yamux.Session // nil: not connected
 	changed chan struct{}  // closed when session changes
 	calls   int
-	counted uint64 // how often calls has changed
+	counted uint64 // counted rises whenever calls changes, so it reveals activity between two checks.
 }
 
-// nonce proves that a connection is the helper's. It is derived from init's, so that an adoption
-// needs no further record, and so that the helper can't take the place of init.
+// nonce returns the secret with which the helper proves its identity when it connects. The secret is a hash of
+// ecs-init's nonce. A restarted agent can therefore compute it again without storing it, and the helper can't use it to
+// pose as ecs-init.
 func (h *helperLink) nonce() string {
 	sum := sha256.Sum256([]byte("helper " + h.procs.nonce))
 	return hex.EncodeToString(sum[:])
 }
 
-// provide gives the container its helper if it needs one, and completes the helper's settings.
+// provide sets the container up for calls, if its task accepts commands. It stores the helper's nonce in settings,
+// links ecs-helper into the container's directory, and listens for the helper's connection.
 func (h *helperLink) provide(settings *initwire.Helper, log *slog.Logger) error {
 	if !h.wanted {
 		return nil
@@ -80,14 +90,15 @@ func (h *helperLink) provide(settings *initwire.Helper, log *slog.Logger) error 
 	if err != nil {
 		return fmt.Errorf("give the container its helper: %w", err)
 	}
-	listener, err := listenAt(h.dir, initwire.HelperSocket) // now, so that the helper's first try succeeds
+	// Open the socket before the helper starts, so that the helper's first try to connect succeeds.
+	listener, err := listenAt(h.dir, initwire.HelperSocket)
 	if err == nil {
 		h.life.Go(func() { h.serve(listener, log) })
 	}
 	return err
 }
 
-// adopt waits for the helper of a container that an earlier process has started.
+// adopt starts listening for the helper of a container that an earlier agent process has started. It does not block.
 func (h *helperLink) adopt(log *slog.Logger) {
 	if h.wanted {
 		h.life.Go(func() { h.serve(nil, log) })
@@ -142,13 +153,14 @@ func (h *helperLink) serveOne(listener *initListener, log *slog.Logger) error {
 	defer h.use(nil)
 	if loans, err := session.AcceptStreamWithContext(h.life); err == nil {
 		lending.Go(func() { serveLoans(h.life, loans, h.limits, log) })
-		_, _ = session.AcceptStreamWithContext(h.life) // the helper opens no other stream, so this waits for the end
+		// The helper opens no second stream, so this call blocks until the session or h.life ends.
+		_, _ = session.AcceptStreamWithContext(h.life)
 	}
 	return nil
 }
 
-// protect keeps the task's commands from taking the CPU time and the memory that the helper needs. It runs before
-// the connection's first call. An agent that is not root cannot do it, and its tasks run all the same.
+// protect keeps the task's commands from using up the CPU time and the memory that the helper needs. It runs before the
+// first call on conn. The protection requires an agent that runs as root. Other agents run their tasks without it.
 func (h *helperLink) protect(conn *net.UnixConn, log *slog.Logger) {
 	pid, err := PeerPID(conn)
 	if err == nil {
@@ -246,7 +258,9 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 		return nil, runtime.ErrNoHelper
 	}
 	var dead <-chan time.Time
-	if !h.isSandbox && !h.fresh { // only an earlier release has a helper that can end before its task
+	// The wait has a time limit only if the helper may be dead while the task still runs. That can happen only if an
+	// earlier release has started the container, and never in a sandbox.
+	if !h.isSandbox && !h.fresh {
 		dead = time.After(helperWait)
 	}
 	for {
@@ -268,7 +282,7 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 	}
 }
 
-// helperCall is the stream of one call.
+// helperCall is the stream for one request to the helper, such as running a command.
 type helperCall struct {
 	*yamux.Stream
 	awaitThaw      func() error
@@ -283,7 +297,8 @@ func (c *helperCall) Write(p []byte) (int, error) {
 	return c.Stream.Write(p)
 }
 
-// Read notes that the helper has answered.
+// Read reads the helper's answer. Once the first Read returns, the agent stops giving the container extra CPU time for
+// this call.
 func (c *helperCall) Read(p []byte) (int, error) {
 	defer c.answered()
 	return c.Stream.Read(p)
@@ -292,6 +307,6 @@ func (c *helperCall) Read(p []byte) (int, error) {
 // Close also ends reads, which yamux would continue until the helper closes its side.
 func (c *helperCall) Close() error {
 	c.done()
-	_ = c.SetDeadline(time.Unix(1, 0)) // always nil
+	_ = c.SetDeadline(time.Unix(1, 0)) // SetDeadline never fails.
 	return c.Stream.Close()
 }

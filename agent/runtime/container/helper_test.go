@@ -10,7 +10,9 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Callers give a sandbox up when they get ErrNoHelper, so it must not be returned for a helper that is known to live.
+// A call to a sandbox must keep waiting for a slow helper, and must not fail with ErrNoHelper. Callers abandon the
+// sandbox when they get that error. But a sandbox ends when its helper does, so the helper of a running sandbox is
+// alive.
 func TestASlowHelperOfAnIdleTaskDoesNotCountAsDead(t *testing.T) {
 	for idle, want := range map[bool]error{false: runtime.ErrNoHelper, true: context.DeadlineExceeded} {
 		synctest.Test(t, func(t *testing.T) {

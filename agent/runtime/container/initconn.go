@@ -16,10 +16,9 @@ import (
 )
 
 const (
-	// writeTimeout is how long init may take to accept a message. It reads whenever it
-	// runs at all.
+	// writeTimeout is how long a write to ecs-init may block. ecs-init reads its connection whenever it gets CPU time.
 	writeTimeout = 10 * time.Second
-	// ackAfter is how many bytes of a stream may be unacknowledged.
+	// ackAfter is how many unacknowledged bytes of stdout or stderr make the agent send an acknowledgement to ecs-init.
 	ackAfter = initwire.AckEvery / 2
 	// maxPending limits the messages that wait to be written.
 	maxPending = 64
@@ -27,21 +26,23 @@ const (
 
 var errDisconnected = errors.New("the connection to the container is broken")
 
-// Once a stream is acknowledged, the sink must have it on disk, see runtime.Sink.
+// This line fails to compile unless ackAfter > task.HeadBytes. ecs-init drops output that is acknowledged, so that
+// output must be on disk. A runtime.Sink guarantees that only for a stream that is longer than task.HeadBytes.
 const _ = uint(ackAfter - task.HeadBytes - 1)
 
-// initConn is one connection to an init. One goroutine reads from it and another writes;
-// all others queue what is to be written.
+// initConn is one connection to a container's ecs-init. One goroutine, the reader, reads from it. Another, the writer,
+// writes to it. All other goroutines queue their messages for the writer.
 type initConn struct {
 	conn  *net.UnixConn
 	hello initwire.Hello
-	// behind is how far init's clock is behind the machine's. It includes the time that the Hello was on
-	// its way, so init's lease ends that much early, and never late.
+	// behind is how far ecs-init's clock is behind the machine's clock. It is 0 except under gVisor. The agent
+	// subtracts it from the lease deadlines that it sends. The value is too high by the transit time of the Hello
+	// message, so ecs-init ends the lease slightly early, and never late.
 	behind   time.Duration
 	in       *initwire.Reader
 	out      *initwire.Writer
-	received initwire.Position // what the sink has; used by the reader only
-	acked    initwire.Position // used by the reader only
+	received initwire.Position // received is how much output was passed to the sink. Only the reader uses it.
+	acked    initwire.Position // acked is how much output was acknowledged. Only the reader uses it.
 
 	mu struct {
 		sync.Mutex
@@ -50,15 +51,15 @@ type initConn struct {
 		lease       time.Duration // lease end to be written; 0: none
 		pending     []outgoing
 		closed      bool
-		interrupted bool // the current write has to stop
+		interrupted bool // interrupted is true if resume was cancelled. The writer must then send nothing.
 	}
-	wake chan struct{} // one slot
+	wake chan struct{} // wake tells the writer that there is work. It buffers one signal.
 	done chan struct{} // closed when the writer has ended
 }
 
 // outgoing is a message, or a piece of standard input.
 type outgoing struct {
-	message initwire.Message // nil: input
+	message initwire.Message // message is nil for a piece of standard input.
 	offset  int64
 	input   []byte
 }
@@ -78,9 +79,9 @@ func (l *initConn) begin(ctx context.Context, from initwire.Position, then ...in
 	return nil
 }
 
-// resume answers init's Hello, which init waits for before it sends anything else.
-// Further messages go with the answer, because each wakeup of init takes time. On an
-// error the connection is closed, and init never gets the rest.
+// resume answers ecs-init's Hello message. ecs-init sends nothing else until it has this answer. Any further messages
+// passed to resume are sent together with the answer, because each wakeup of ecs-init takes time. If sending fails,
+// resume closes the connection, so ecs-init never gets the unsent part.
 func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...initwire.Message) error {
 	l.received, l.acked = from, from
 	if err := l.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
@@ -96,7 +97,7 @@ func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...i
 	})
 	err := l.out.Send(append([]initwire.Message{initwire.Resume(from)}, then...)...)
 	if !unwatch() {
-		<-cut // so that it does not interrupt the next write
+		<-cut // Wait for the callback above to finish, so that it can't interrupt the next write.
 	}
 	if err != nil {
 		l.conn.Close() // an incomplete start request must never be completed
@@ -108,9 +109,9 @@ func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...i
 	return nil
 }
 
-// acknowledge sends an acknowledgement once ackAfter bytes of a stream are
-// unacknowledged. Fewer are not worth waking init, and the sink may not yet have the
-// first task.HeadBytes on disk.
+// acknowledge tells ecs-init how much output the agent has received, once ackAfter bytes of stdout or stderr are
+// unacknowledged. Smaller amounts are not worth waking ecs-init. Also, acknowledged output must be on disk, and the
+// sink may hold the first task.HeadBytes bytes only in memory.
 func (l *initConn) acknowledge() {
 	switch {
 	case l.received.Stdout-l.acked.Stdout >= ackAfter:
@@ -126,7 +127,7 @@ func (l *initConn) acknowledge() {
 	wait.Notify(l.wake)
 }
 
-// renew sends the end of the lease. Only the latest one is sent.
+// renew queues a new lease deadline for ecs-init. If several deadlines are waiting, only the latest is sent.
 func (l *initConn) renew(end time.Duration) {
 	l.mu.Lock()
 	l.mu.lease = max(l.mu.lease, end)
@@ -137,7 +138,7 @@ func (l *initConn) renew(end time.Duration) {
 // send queues a message.
 func (l *initConn) send(m initwire.Message) error { return l.queue(outgoing{message: m}) }
 
-// input queues bytes of the standard input, which must not change afterwards.
+// input queues p as a piece of the program's standard input. The caller must not modify p afterwards.
 func (l *initConn) input(offset int64, p []byte) error {
 	return l.queue(outgoing{offset: offset, input: p})
 }
@@ -156,8 +157,8 @@ func (l *initConn) queue(o outgoing) error {
 	return nil
 }
 
-// write sends what is queued until close. If it fails, it closes the connection, which
-// the reader notices.
+// write sends the queued messages until l.close is called. If sending fails, write closes the connection, so that the
+// reader notices the failure.
 func (l *initConn) write() {
 	defer close(l.done)
 	for range l.wake {
@@ -224,8 +225,8 @@ func isIdle(fd int) bool {
 	}
 }
 
-// isAlive reports whether an init that waits for a start request still exists. If it has ended,
-// the kernel has closed its connection.
+// isAlive reports whether an ecs-init that waits for its start request is still running. It checks that the connection
+// is open and silent, because the kernel closes the connection when ecs-init ends.
 func (l *initConn) isAlive() bool {
 	raw, err := l.conn.SyscallConn()
 	if err != nil {

@@ -39,7 +39,8 @@ type initEnd struct {
 	gone chan error
 }
 
-// takenUp adopts an attempt with the given positions of stored and acknowledged output.
+// takenUp imitates an ecs-init that connects to the agent, and returns ecs-init's end of the connection. received and
+// acked say how much of the program's output the agent has already stored and acknowledged.
 func takenUp(t *testing.T, c *container, received, acked initwire.Position) *initEnd {
 	t.Helper()
 	ours, theirs := connect(t)
@@ -55,7 +56,7 @@ func takenUp(t *testing.T, c *container, received, acked initwire.Position) *ini
 	return e
 }
 
-// says waits for a position that the agent sends.
+// says checks that the agent's next message has the given kind and carries the output position want.
 func (e *initEnd) says(kind initwire.Kind, want initwire.Position) {
 	e.t.Helper()
 	f, err := e.in.Next()
@@ -108,10 +109,10 @@ func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
 	e = takenUp(t, c, e.line.received, e.line.acked)
 	e.says(initwire.KindResume, initwire.Position{})
 	e.send(initwire.KindStdout, 0, out[:first/2])
-	e.send(initwire.KindStdout, first/2, out[first/2:30_000]) // the agent has the first part
+	e.send(initwire.KindStdout, first/2, out[first/2:30_000]) // The agent already has the bytes before offset first.
 	e.send(initwire.KindStderr, 0, errs)
 	e.send(initwire.KindStdout, 30_000, out[30_000:])
-	all := initwire.Position{Stdout: int64(len(out))} // nothing of stderr
+	all := initwire.Position{Stdout: int64(len(out))} // The output on stderr is too short to be acknowledged.
 	e.says(initwire.KindAck, all)
 	e.hangUp()
 
@@ -123,7 +124,7 @@ func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
 	}
 }
 
-// skips counts the bytes that it is told are lost.
+// skips is an output writer that adds up the bytes that Skip reports as lost.
 type skips struct {
 	bytes.Buffer
 	lost int64
@@ -131,7 +132,8 @@ type skips struct {
 
 func (s *skips) Skip(n int64) { s.lost += n }
 
-// After damage to the spool, an agent has less than an earlier one has acknowledged.
+// If the output stored on disk is damaged, a restarted agent has fewer bytes than it had acknowledged before. ecs-init
+// does not resend those bytes. The agent must report them as lost on reconnecting, even if no more output arrives.
 func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
 	var stdout, stderr skips
 	c := fakeContainer(t, fakeBackend{}, nil)
@@ -148,7 +150,8 @@ func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
 	}
 }
 
-// The next try begins at the same position as the one that failed.
+// After a failed reconnect, the next reconnect starts from the same position in the output. Both see the same gap, but
+// the lost bytes must be counted only once.
 func TestAGapIsCountedOnceThoughAReconnectionFails(t *testing.T) {
 	var stdout skips
 	c := fakeContainer(t, fakeBackend{}, nil)

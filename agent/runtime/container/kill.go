@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// killTimeout is how long init may take to kill the program and send the rest of its
-	// output, before the container is killed without it. Init shares the program's CPU time.
+	// killTimeout is how long ecs-init may take to kill the program and send the remaining output. After that, the
+	// agent kills the whole container. ecs-init can be slow, because it shares the program's CPU time.
 	killTimeout = 3 * time.Second
-	// exitNoticeTimeout is how long the backend may take to notice that a container has
-	// ended, before the container is removed as a running one. It normally takes 50 ms.
+	// exitNoticeTimeout is how long Remove waits for the backend to notice that a container has ended, which normally
+	// takes 50 ms. After the timeout, Remove removes the container anyway.
 	exitNoticeTimeout = 5 * time.Second
 )
 
@@ -58,8 +58,8 @@ func (c *container) markKilled() phase {
 	return c.mu.phase
 }
 
-// killProgram has init kill every other process of a started container, and returns when
-// they have ended. If init does not answer, it kills the whole container.
+// killProgram asks ecs-init to kill all other processes of a started container, and returns when they have ended. If
+// ecs-init does not answer, killProgram kills the whole container.
 func (c *container) killProgram(ctx context.Context) error {
 	c.weight.raise()
 	if l := c.link.conn.Load(); l != nil && l.send(initwire.Kill{}) == nil {
@@ -105,8 +105,8 @@ func (c *container) Remove(ctx context.Context) error {
 		return nil
 	}
 	if l := c.link.conn.Load(); l != nil && wait.IsClosed(c.link.done) && l.send(initwire.Done{}) == nil {
-		// Init now exits by itself. If the engine still believed that the container runs, the
-		// removal would cost one more call of the OCI runtime.
+		// The Done message makes ecs-init exit. Wait until the engine has noticed the exit. Removing a container that
+		// the engine believes to be running would cost one more call of the OCI runtime.
 		c.weight.raise()
 		_ = wait.Either(ctx, exitNoticeTimeout, c.judge.ended, nil)
 	}

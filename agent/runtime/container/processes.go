@@ -17,13 +17,16 @@ import (
 
 // processes looks at one container from the host, through its cgroup and /proc.
 type processes struct {
-	backend     Backend
-	nonce       string        // with which its init proves who it is
-	dirName     string        // the last element of Dir.Path
-	cgroup      string        // empty if it is not known
-	cpuBefore   time.Duration // see countCPU
-	startWeight int64         // the CPU weight for StartMilliCPU; 0 if it is not known
-	oldInit     bool          // the opposite of Record.LongPauses
+	backend   Backend
+	nonce     string        // nonce is the secret with which ecs-init proves its identity.
+	dirName   string        // the last element of Dir.Path
+	cgroup    string        // empty if it is not known
+	cpuBefore time.Duration // cpuBefore is the CPU time that the container used before its program started.
+	// startWeight is the cgroup CPU weight that the container had while it was starting, or 0 if that is not known.
+	startWeight int64
+	// oldInit is true if the container's ecs-init is of an earlier release, which can't stay frozen for longer than one
+	// lease. Record.LongPauses stores the opposite value.
+	oldInit bool
 }
 
 func (p *processes) id() string     { return p.backend.Record().Container }
@@ -32,7 +35,7 @@ func (p *processes) inGVisor() bool { return p.backend.Record().GVisor }
 // String returns the container's id for messages.
 func (p *processes) String() string { return ShortID(p.id()) }
 
-// record returns what the agent's next process needs to adopt the container.
+// record returns the data that a restarted agent needs to adopt the container.
 func (p *processes) record() Record {
 	r := p.backend.Record()
 	r.Nonce, r.Cgroup, r.CPU, r.StartWeight = p.nonce, p.cgroup, p.cpuBefore, p.startWeight
@@ -68,13 +71,13 @@ func isPID1(pid int) bool {
 	return false
 }
 
-// countCPU stores the processor time that the container has needed before its program
-// starts.
+// countCPU stores the CPU time that the container has used so far. It is called before the program starts, so that the
+// method usage can subtract this time.
 func (p *processes) countCPU() { p.cpuBefore = cgroup.CPUTime(p.cgroup) }
 
-// usage returns what the program and its children have used, as far as the container's
-// cgroup exists and the kernel provides it. The peak of the memory includes the start of
-// the container, which needs some MiB too.
+// usage returns the resources that the program and its children have used. A value is 0 if the container's cgroup is
+// gone or the kernel does not provide that value. The memory peak includes the container's start, which needs a few
+// MiB.
 func (p *processes) usage() task.Usage {
 	u := cgroup.UsageOf(p.cgroup)
 	return task.Usage{CPU: max(0, u.CPU-p.cpuBefore), MemoryPeak: u.MemoryPeak, OOMKills: u.OOMKills, PidsRefused: u.RefusedForks}
@@ -111,22 +114,25 @@ func (p *processes) written(ctx context.Context) (runtime.Written, error) {
 		case m.Point == "/":
 			n, failed := p.backend.LayerSize(ctx, upper)
 			use.bytes, use.inodes, err = use.bytes+n.Bytes, use.inodes+float64(n.Inodes), errors.Join(err, failed)
-		case m.Point == initwire.Dir: // writable for the file server of gVisor, but not for the program
-		case m.Writable && filepath.IsAbs(m.Source): // volumes, and files of /etc
+		// The agent's own directory is not counted. Under gVisor the mount looks writable, but the program can't write
+		// to it.
+		case m.Point == initwire.Dir:
+		case m.Writable && filepath.IsAbs(m.Source): // These are volumes, and mounted files in /etc.
 			err = errors.Join(err, use.tree(ctx, files.path("root"), strings.TrimPrefix(m.Point, "/")))
 		}
 	}
 	return use.sum(), err
 }
 
-// hasMounts reports whether the mounts of a process show the container's files. That is true
-// of init, or in gVisor of its file server.
+// hasMounts reports whether the container's files and mounts can be reached through /proc/PID of the given process.
+// Normally that process is ecs-init. Under gVisor it is the file server, the host process that accesses files on the
+// container's behalf.
 func (p *processes) hasMounts(pid int) bool {
 	if !p.inGVisor() {
 		return p.contains(pid) && isPID1(pid)
 	}
-	// Only the file server has mounted the container's directory. Where it has done so depends on the links in the
-	// image.
+	// Only gVisor's file server has the container's directory among its mounts. Search for the directory's name,
+	// because symbolic links in the image can change the mount point.
 	mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid)) // the process may have ended
 	return strings.Contains(string(mounts), "/"+p.dirName+" ")
 }

@@ -14,19 +14,22 @@ import (
 const (
 	// maxRemovals is how many containers RemoveAll removes at once.
 	maxRemovals = 4
-	// manyRemovals is how many containers the engine removes in about a second.
+	// manyRemovals is the number of containers above which killIfMany postpones their removal. The engine removes that
+	// many containers in about a second.
 	manyRemovals = 16
 )
 
 // Summary is a container in a listing.
 type Summary struct {
-	ID        string
-	AttemptID task.AttemptID // with which it was built; zero if that is not known
+	ID string
+	// AttemptID is the ID with which the container was built. It is zero if that ID is not known.
+	AttemptID task.AttemptID
 	Exited    bool
 }
 
-// RemoveUnclaimed removes those of the containers that runtime.Runtime.Reap describes, and
-// returns how many are gone. If quickly is set and there are many, it only kills them.
+// RemoveUnclaimed removes the containers in found that the agent no longer needs (see unclaimed), and returns how many
+// it has removed. If quickly is true and there are more than manyRemovals of them, it only kills them where it can, and
+// leaves their removal to a later call.
 func (m *Manager) RemoveUnclaimed(ctx context.Context, found []Summary, keep func(task.AttemptID) bool, quickly bool) (int, error) {
 	ids, unread := m.unclaimed(found, keep)
 	if unread != nil {
@@ -40,8 +43,8 @@ func (m *Manager) RemoveUnclaimed(ctx context.Context, found []Summary, keep fun
 	return gone, errors.Join(unread, err)
 }
 
-// Claims reports whether the ID is that of an attempt that is kept, or of a warm container that
-// this process still has.
+// Claims reports whether the agent still needs the container with attempt ID t. For a real attempt, keep(t) decides. A
+// warm container has a placeholder ID, and is needed as long as the Manager tracks it.
 func (m *Manager) Claims(t task.AttemptID, keep func(task.AttemptID) bool) bool {
 	if isWarmAttemptID(t) {
 		_, known := m.owners.owner(t)
@@ -50,13 +53,15 @@ func (m *Manager) Claims(t task.AttemptID, keep func(task.AttemptID) bool) bool 
 	return keep(t)
 }
 
-// killIfMany kills the processes of containers if their removal would take seconds, as after a burst. It returns
-// those that have to be removed now.
+// killIfMany saves time when there are so many containers to remove that it would take seconds, as after a burst of
+// tasks. It then only kills their processes, and returns the IDs of the containers that it could not kill. If there are
+// few containers, it returns all IDs. The caller must remove the returned containers now.
 func (m *Manager) killIfMany(ctx context.Context, ids []string) []string {
 	if len(ids) <= manyRemovals {
 		return ids
 	}
-	groups := m.cgroups() // a container without a readable record is removed
+	// A container without a readable record has no known cgroup. Its kill fails, so its ID is returned for removal.
+	groups := m.cgroups()
 	var all sync.WaitGroup
 	for i, id := range ids {
 		all.Go(func() {
@@ -69,29 +74,32 @@ func (m *Manager) killIfMany(ctx context.Context, ids []string) []string {
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 
-// killFrozen kills those of the containers that an earlier process has left frozen. The engine does not know of
-// that, and could wait for them in vain.
+// killFrozen kills each of the given containers that an earlier agent process has left frozen. The engine does not know
+// that such a container is frozen, so a removal could wait in vain for its processes to end.
 func (m *Manager) killFrozen(ctx context.Context, ids []string) {
 	groups := sync.OnceValue(m.cgroups)
 	for _, id := range ids {
 		if dir := groups()[id]; cgroup.Frozen(dir) {
 			soon, cancel := context.WithTimeout(ctx, killTimeout)
-			_ = cgroup.Kill(soon, dir) // the removal reports a container that stays
+			_ = cgroup.Kill(soon, dir) // If the container survives, its removal will report an error.
 			cancel()
 		}
 	}
 }
 
-// cgroups returns the cgroups of the containers that have a readable record, by id.
+// cgroups maps container IDs to cgroup directories. It leaves out containers that have no readable record.
 func (m *Manager) cgroups() map[string]string {
 	groups := map[string]string{}
 	_, _ = m.cfg.Dirs.eachRecord(func(task.AttemptID) bool { return true }, func(_ task.AttemptID, rec Record) { groups[rec.Container] = rec.Cgroup })
 	return groups
 }
 
-// unclaimed returns the containers that belong to no attempt that is kept. The attempt of a
-// container that was warm is either known to this process or recorded by an earlier one. If
-// the records can't be read, such a container counts as claimed, because it may have an attempt.
+// unclaimed returns the IDs of the containers in found that the agent no longer needs. A container is needed if keep
+// returns true for its attempt, or if it is a warm container of this agent process that still waits for an attempt.
+//
+// A container that was started warm carries only a placeholder attempt ID. Its real attempt is looked up in m.owners,
+// or else in the records on disk. If the records can't be read, the container counts as needed, because it may have an
+// attempt.
 func (m *Manager) unclaimed(found []Summary, keep func(task.AttemptID) bool) (ids []string, err error) {
 	var recorded map[string]task.AttemptID // read once, if needed
 	for _, c := range found {
@@ -111,7 +119,8 @@ func (m *Manager) unclaimed(found []Summary, keep func(task.AttemptID) bool) (id
 			case !known:
 				t, ok = recorded[c.ID]
 			case !keep(owner):
-				m.owners.remove(t) // if its removal fails now, the next Reap removes it
+				// It is safe to forget the container already. If its removal fails, the next Reap tries again.
+				m.owners.remove(t)
 				ok = false
 			default:
 				t = owner
@@ -149,11 +158,13 @@ func RemoveAll(ctx context.Context, ids []string, remove func(context.Context, s
 // warmOwners knows the warm containers that this process made, and which attempt each one
 // was bound to.
 type warmOwners struct {
-	mu     sync.Mutex
-	owners map[task.AttemptID]task.AttemptID // zero while it has no attempt
+	mu sync.Mutex
+	// owners maps a warm container's placeholder ID to its attempt, or to the zero ID while it has no attempt.
+	owners map[task.AttemptID]task.AttemptID
 }
 
-// bind records the attempt of a warm container, or the zero ID for one that is about to be made.
+// bind records that the warm container with the placeholder ID warm belongs to the attempt owner. For a container that
+// is about to be made, owner is the zero ID.
 func (p *warmOwners) bind(warm, owner task.AttemptID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,7 +174,8 @@ func (p *warmOwners) bind(warm, owner task.AttemptID) {
 	p.owners[warm] = owner
 }
 
-// owner returns the attempt of a warm container, or the zero ID if it has none.
+// owner returns the attempt of a warm container, or the zero ID if the container has none. known is false if p does not
+// track the container.
 func (p *warmOwners) owner(warm task.AttemptID) (owner task.AttemptID, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

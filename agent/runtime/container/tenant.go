@@ -18,13 +18,16 @@ import (
 )
 
 const (
-	// maxShortages is the size at which the file initwire.Shortages begins anew.
+	// maxShortages is the maximum size in bytes of a container's shortage file (see addShortage). If another line might
+	// not fit, the file is emptied first.
 	maxShortages = 32 << 10
-	// shortageExplains is how long after a shortage the kill of the program is put down to it.
+	// shortageExplains limits when a resource shortage on the node is reported as the reason why a program was killed.
+	// The program must have ended less than this long after the shortage was recorded.
 	shortageExplains = 10 * time.Second
 )
 
-// tenant implements runtime.Tenant, through which a node that is short of memory or processes restrains a container.
+// tenant implements runtime.Tenant. The agent uses it to limit or kill a container when the node runs short of memory
+// or processes.
 type tenant struct{ c *container }
 
 // Tenant implements runtime.Local.
@@ -41,7 +44,9 @@ func (t tenant) LimitPids(most int64) error { return t.c.limits.limitPids(most) 
 
 // Warn implements runtime.Tenant.
 func (t tenant) Warn(why string) error {
-	t.c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, why)) // under cgroup v1, frozen processes do not die
+	// Processes of the container are about to be killed. Thaw the container if it is paused, because frozen processes
+	// do not die under cgroup v1.
+	t.c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, why))
 	return t.c.dir.addShortage(why)
 }
 
@@ -61,7 +66,8 @@ func (t tenant) Evict() {
 	})
 }
 
-// shortageOf returns the value of exit.Shortage.
+// shortageOf returns the text for exit.Shortage. The text explains that processes of the task were killed because the
+// node ran short of a resource. It is "" if there is no such shortage to report.
 func (c *container) shortageOf(exit runtime.Exit) string {
 	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 && exit.Code == 0 {
 		return ""
@@ -77,7 +83,8 @@ func (c *container) shortageOf(exit runtime.Exit) string {
 	return ""
 }
 
-// addShortage appends a line to the file initwire.Shortages.
+// addShortage appends the line why to the container's shortage file, initwire.Shortages. Each line of that file tells
+// the task's owner why the agent has killed processes of the task.
 func (h Dir) addShortage(why string) error {
 	path, flags := filepath.Join(h.Path, initwire.Shortages), os.O_WRONLY|os.O_CREATE|os.O_APPEND
 	if info, err := os.Stat(path); err == nil && info.Size()+initwire.MaxShortage > maxShortages {
@@ -88,17 +95,19 @@ func (h Dir) addShortage(why string) error {
 		return err
 	}
 	_, err = f.WriteString(why[:min(len(why), initwire.MaxShortage-1)] + "\n")
-	return errors.Join(err, f.Chmod(0o644), f.Close()) // the agent's umask would hide the file from the container
+	// Chmod is needed, because the agent's umask could make the file unreadable for the container.
+	return errors.Join(err, f.Chmod(0o644), f.Close())
 }
 
-// lastShortage returns the line that was added last, if there is one, and its time.
+// lastShortage returns the last line of the container's shortage file, and the time when that line was added. It
+// returns zero values if the file does not exist.
 func (h Dir) lastShortage() (why string, at time.Time) {
 	path := filepath.Join(h.Path, initwire.Shortages)
 	info, err := os.Stat(path)
 	if err != nil {
 		return "", at
 	}
-	text, _ := os.ReadFile(path) // without it the task only lacks an explanation
+	text, _ := os.ReadFile(path) // If the read fails, the task's result merely lacks an explanation.
 	lines := strings.TrimSuffix(string(text), "\n")
 	return lines[strings.LastIndexByte(lines, '\n')+1:], info.ModTime()
 }

@@ -35,7 +35,7 @@ func (f fileSystem) withoutBrokenVolumes(config []byte) ([]byte, error) {
 // canMountAt reports whether a volume could be mounted at a path in a new container with the same files.
 func (f fileSystem) canMountAt(name string) bool {
 	if isGenerated(name) {
-		return true // The container's own files play no part.
+		return true // A path such as /dev/x is created anew, so the container's current files don't matter.
 	}
 	root := f.path("root")
 	resolved, err := securejoin.SecureJoin(root, name)

@@ -16,32 +16,37 @@ import (
 	"ecs/internal/wait"
 )
 
-// warmPrefix begins the task id in the attempt ID of a warm container. Agents of other
-// releases read it from labels and names of directories.
+// warmPrefix is the prefix of the made-up task ID that a warm container has. The prefix must not change, because agents
+// of other releases read it from container labels and directory names.
 const warmPrefix = "parked-"
 
-// isWarmAttemptID reports whether an attempt ID stands for a warm container. Its attempt
-// number is 0, which no task has.
+// isWarmAttemptID reports whether t is the placeholder ID of a warm container. A placeholder has attempt number 0,
+// which no real attempt has.
 func isWarmAttemptID(t task.AttemptID) bool { return t.Attempt == 0 }
 
 // undoTimeout is how long the removal of a warm container that has failed to start may take.
 const undoTimeout = 10 * time.Second
 
-// warmState belongs to a container that was started before it had an attempt. Its init
-// has sent Hello and got no answer, so it sends nothing more until it ends. It does get
-// lease renewals.
+// warmState holds the state of a warm container, which is started before it has an attempt. To bind the container is to
+// give it to an attempt.
+//
+// The container's ecs-init has sent its first message, Hello. It sends nothing more until the agent answers, which
+// happens only when the attempt starts. The agent does send it lease renewals meanwhile.
 type warmState struct {
-	attemptID task.AttemptID // with which it was built; its labels can't change
+	// attemptID is the placeholder ID with which the container was built. It stays the same after Bind, because a
+	// container's labels can't be changed.
+	attemptID task.AttemptID
 	owners    *warmOwners
 	conn      *initConn
-	gone      chan struct{} // closed when the container can't be bound any more
-	ended     chan struct{} // closed when watch has ended
-	lost      bool          // the container has ended; read after ended is closed
+	gone      chan struct{} // gone is closed when the container can no longer be given to an attempt.
+	ended     chan struct{} // ended is closed when the method watch returns.
+	lost      bool          // lost is true if the container has ended. Read it only after b.ended is closed.
 
-	mu        sync.Mutex
-	used      bool // by a Bind, successful or not, or by Remove
-	bound     bool // it has an attempt
-	requested bool // watch has to leave the connection to the attempt
+	mu    sync.Mutex
+	used  bool // used is true once Remove was called, or Bind has tried to claim the container.
+	bound bool // bound is true once the container has been given to an attempt.
+	// requested is true once the attempt has asked for conn. The method watch must then leave conn open.
+	requested bool
 }
 
 // warmContainer implements runtime.WarmContainer.
@@ -57,7 +62,8 @@ func (m *Manager) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.Wa
 	}
 	b := &warmState{attemptID: task.AttemptID{Task: task.ID(warmPrefix + strings.ToLower(rand.Text()))},
 		owners: &m.owners, gone: make(chan struct{}), ended: make(chan struct{})}
-	m.owners.bind(b.attemptID, task.AttemptID{}) // so that Reap does not remove it
+	// Register the container before it exists, so that the periodic cleanup (Reap) does not remove it.
+	m.owners.bind(b.attemptID, task.AttemptID{})
 	c, err := m.build(ctx, b.attemptID, p.Shape, false)
 	if err != nil {
 		b.disown()
@@ -65,7 +71,7 @@ func (m *Manager) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.Wa
 	}
 	c.lease.current = p.Deadline
 	if err := c.prepareWarm(ctx, b); err != nil {
-		b.disown() // Reap removes it if the removal fails here
+		b.disown() // If c.Remove fails below, the periodic cleanup (Reap) removes the container.
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("start warm container %s: %w", c.procs, err), c.Remove(undo))
@@ -88,7 +94,9 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	c.link.conn.Store(l)
 	l.renew(c.lease.end() - task.FenceAhead)
 	c.life.Go(func() { b.watch(c.life, c.link) })
-	c.life.Go(func() { // if the engine ends, its containers end too, or it loses track of them
+	// Give the container up as soon as the backend's Wait returns. That also happens if the engine stops, in which case
+	// the engine either ends its containers or loses track of them.
+	c.life.Go(func() {
 		select {
 		case <-c.judge.ended:
 			b.stopListening()
@@ -99,8 +107,11 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	return nil
 }
 
-// watch observes the connection of a waiting init, on which nothing arrives unless init
-// ends. It also returns when the attempt needs the connection or the container is removed.
+// watch waits until a warm container's ecs-init ends, and then marks the container as lost. A waiting ecs-init sends
+// nothing, so any event on its connection means that it has ended.
+//
+// watch also marks the container as lost if the container is removed. If the attempt asks for the connection
+// (takeConn), watch returns and leaves the connection open.
 func (b *warmState) watch(life context.Context, link *link) {
 	unwatch := context.AfterFunc(life, b.stopListening)
 	defer unwatch()
@@ -133,17 +144,18 @@ func (b *warmState) markGone() {
 	}
 }
 
-// stopListening ends watch as if init had ended.
+// stopListening makes the method watch return and mark the container as lost, as if ecs-init had ended.
 func (b *warmState) stopListening() {
 	b.mu.Lock()
 	asked := b.requested
 	b.mu.Unlock()
-	if !asked { // else the attempt has the connection
+	if !asked { // Once the attempt has asked for the connection, reads on it must not be interrupted.
 		_ = b.conn.conn.SetReadDeadline(time.Unix(1, 0))
 	}
 }
 
-// takeConn returns the connection for the attempt, or nil if it is lost.
+// takeConn stops the method watch and returns the connection to ecs-init, for the attempt to use. It returns nil if the
+// container has ended.
 func (b *warmState) takeConn() *initConn {
 	b.mu.Lock()
 	b.requested = true
@@ -180,7 +192,8 @@ func (p warmContainer) Remove(ctx context.Context) error {
 // Bind implements runtime.WarmContainer.
 func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	c, b := p.c, p.c.warm
-	// An error in the start request does not make the container unusable.
+	// Check the request before claiming the container, so that an invalid request leaves the container usable for
+	// another attempt.
 	if f := checkArguments(o); f != nil {
 		return nil, f
 	}
@@ -211,7 +224,7 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 	return c, nil
 }
 
-// isBound reports whether the container was warm and has got its attempt.
+// isBound reports whether this is a warm container that has been given to an attempt. b may be nil.
 func (b *warmState) isBound() bool {
 	if b == nil {
 		return false
@@ -221,8 +234,9 @@ func (b *warmState) isBound() bool {
 	return b.bound
 }
 
-// claim reports whether the caller may bind the container; nobody can after this. first
-// is true if there was no Bind or Remove before.
+// claim reserves the container for the caller, who wants to give it to an attempt. Only the first claim can succeed.
+// first is true if neither claim nor Remove was called before. usable is true if, in addition, the container has not
+// ended.
 func (b *warmState) claim() (usable, first bool) {
 	b.mu.Lock()
 	first = !b.used
@@ -233,22 +247,24 @@ func (b *warmState) claim() (usable, first bool) {
 	return usable, first
 }
 
-// startWarm starts the program in a warm container. If it fails before init has the
-// start request, init never gets one.
+// startWarm starts the program in a warm container. If startWarm fails before ecs-init has received the whole start
+// request, it closes the connection, so that the program can never start later.
 func (c *container) startWarm(ctx context.Context) (phase, error) {
 	l := c.warm.takeConn()
 	if l == nil {
 		return initMayRun, runtime.ErrWarmGone
 	}
 	c.lease.begin()
-	c.procs.countCPU() // init has used more processor time since it started, to renew its lease
+	// Measure the CPU time again, so that ecs-init's handling of lease renewals is not charged to the program.
+	c.procs.countCPU()
 	err := c.lease.updateFence(ctx)
 	if err == nil {
 		if err = c.prepareProgram(ctx); err != nil {
 			err = runtime.NotStarted{Err: err}
 		}
 	}
-	// Checked last: if init ends after this, the attempt has started.
+	// Check as late as possible that ecs-init is still alive. Up to this point, a dead ecs-init results in ErrWarmGone,
+	// and the attempt can use another container. Once the request is sent, the attempt counts as started.
 	if err == nil && (!l.isAlive() || l.resume(ctx, initwire.Position{}, c.finalRequest(l)) != nil) {
 		err = cmp.Or(context.Cause(ctx), runtime.ErrWarmGone)
 	}
