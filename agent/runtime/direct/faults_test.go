@@ -58,7 +58,7 @@ func sleeper(t *testing.T, c *client.Client) runtime.StartRequest {
 	return requestOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "print", "up", ";", "sleep", "2m"}})
 }
 
-// gone fails the test if a process of the container is left.
+// gone fails the test unless the process with the given pid ends within 10 seconds.
 func gone(t *testing.T, pid int) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; {
@@ -73,9 +73,9 @@ func gone(t *testing.T, pid int) {
 	}
 }
 
-// Neither output nor exit need the engine, so programs survive its absence. But if a
-// program ends while the engine is away, it counts as interrupted, because the engine may
-// have ended it.
+// A program must keep running while Docker is down, because the agent gets its output and exit status without Docker.
+// But if the program fails or is ended by a signal during that time, the attempt counts as interrupted, because Docker
+// may have caused the exit.
 func TestLostEngineEndsNothing(t *testing.T) {
 	t.Parallel()
 	c := engine(t)
@@ -105,8 +105,8 @@ func TestLostEngineEndsNothing(t *testing.T) {
 	gone(t, pid)
 }
 
-// If only the engine reports an exit, the program caused it, unless the engine was
-// restarted.
+// If ecs-init is killed, it can't report the program's exit, and the agent learns the exit code only from Docker. The
+// agent must treat that as the program's own exit. But if Docker has restarted, the attempt counts as interrupted.
 func TestContainerThatEndsWithoutAWord(t *testing.T) {
 	t.Parallel()
 	skipUnlessRoot(t)
@@ -131,7 +131,7 @@ func TestContainerThatEndsWithoutAWord(t *testing.T) {
 	}
 }
 
-// The exit comes from init, so an engine that hangs does not delay it.
+// ecs-init reports the program's exit directly to the agent, so Wait must return promptly even if Docker hangs.
 func TestExitDoesNotWaitForTheEngine(t *testing.T) {
 	t.Parallel()
 	c := engine(t)
@@ -153,7 +153,8 @@ func TestExitDoesNotWaitForTheEngine(t *testing.T) {
 	}
 }
 
-// Connections of other processes are not accepted, whatever they send.
+// The agent listens on a socket for each container's ecs-init. It must reject any other process that connects to the
+// socket, whatever that process sends.
 func TestOthersAreTurnedAway(t *testing.T) {
 	t.Parallel()
 	c := engine(t)
@@ -218,7 +219,7 @@ func TestCreateWhoseAnswerIsLostLeavesNothing(t *testing.T) {
 	}
 }
 
-// discarding is a response that is never sent.
+// discarding is an http.ResponseWriter that throws the response away.
 type discarding struct{ h http.Header }
 
 func (d discarding) Header() http.Header         { return d.h }
@@ -289,7 +290,7 @@ func TestSignalFromOutsideInterrupts(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// A program may handle the signal and exit as it likes.
+	// If the program handles the signal and then exits, its own exit code counts, and the attempt is not interrupted.
 	o := requestOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "trap", "1m", ";", "exit", "4"}})
 	made := started(t, r, o)
 	if err := c.ContainerKill(t.Context(), nameOf(o.AttemptID), "TERM"); err != nil {
@@ -320,7 +321,8 @@ func TestEveryCallEndsWithItsContext(t *testing.T) {
 		r := g.runtime(t, cluster)
 		o := sleeper(t, c)
 		o.Output = runtime.Sink{Stdout: io.Discard, Stderr: io.Discard}
-		// The other calls don't need the engine, and may take as long as a busy machine needs.
+		// Create and Start need Docker, so they must fail at a short timeout if it hangs. If only "/wait" or "/kill"
+		// hangs, every call must succeed, so the timeout is long enough for a busy machine.
 		needsEngine, limit := hangs == "/create" || hangs == "/start", time.Minute
 		if needsEngine {
 			limit = 2 * time.Second

@@ -52,9 +52,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// Policy.Closed denies tasks every non-public address. Both values need testing, because clusters of earlier
-	// releases run with false. The setting is unrelated to the mode, but this test runs once in each mode, so each run
-	// takes one value.
+	// If Policy.Closed is true, tasks can't reach any non-public address. false needs testing too, because clusters of
+	// earlier releases use it. This test already runs once per mode, so it uses true in one mode and false in the
+	// other. The setting has nothing else to do with the mode.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {

@@ -28,8 +28,8 @@ func networkSettingsOf(offer egress.Offer) networkSettings {
 	return networkSettings{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
-// whyUnsupported returns the reason why only Docker can connect containers to this network, and therefore has to start
-// them. It returns "" if the agent can connect them itself.
+// whyUnsupported returns "" if the agent can connect containers to this network itself. Otherwise Docker has to start
+// those containers, and the result says why.
 func (n networkSettings) whyUnsupported() string {
 	if n.name == "" {
 		return ""
@@ -44,9 +44,11 @@ func (n networkSettings) whyUnsupported() string {
 	return ""
 }
 
-// networkSettingsFor returns the network settings for a container with the settings s. If the container needs a
-// network, the function first checks the network and its firewall rules. network is nil if this node offers no network
-// to tasks. An oci.Unsupported error means that the agent must leave the container's start to Docker.
+// networkSettingsFor returns the network settings for a container with the settings s. If the container needs network
+// access, the function first checks the node's Docker network and its firewall rules. The argument network is nil if
+// tasks on this node can't have network access.
+//
+// An oci.Unsupported error means that the agent must leave the container's start to Docker.
 func networkSettingsFor(ctx context.Context, network *egress.Network, s task.Shape) (networkSettings, error) {
 	if s.Network != task.NetworkEgress {
 		return networkSettings{}, nil
@@ -73,9 +75,11 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge opens the network bridge for the containers that will copy their configuration from ref. It also edits
-// resolv.conf and the hosts file in ref.Files, because those containers can't use Docker's name server, and each gets
-// its own IP address.
+// openBridge opens the network bridge for containers that are started without Docker. Those containers get copies of
+// the network files of the reference container ref, so openBridge also edits these files:
+//
+//   - resolv.conf gets the real name servers, because the containers can't use Docker's built-in one.
+//   - The hosts file loses the line with ref's own IP address, because each container gets its own address.
 //
 // If the bridge is full, the error is egress.ErrFull. All other errors are permanent, and are returned as an
 // oci.Unsupported.

@@ -115,7 +115,7 @@ func (s *saving) checkEndWhileFrozen(end func()) (exit runtime.Exit) {
 }
 
 // shortLease is the lease of the sandboxes in these tests. Real tasks always have longer leases. Without a renewal,
-// ecs-init ends the program after shortLease - task.FenceAhead.
+// ecs-init ends the program 2 s before the lease expires (task.FenceAhead).
 const shortLease = 6 * time.Second
 
 // openWithLease replaces the sandbox with a new one that has a short lease, and renews the lease until stop is called.
@@ -166,9 +166,9 @@ func (s *saving) keepDownloading() (finish func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// checkLease freezes a sandbox for longer than its lease. If the lease is renewed meanwhile, the sandbox and the calls
-// into it must survive. If not, the sandbox must end. In the long test run, the freeze also exceeds the timeouts of
-// yamux, the library that carries the calls.
+// checkLease freezes a sandbox for longer than its lease. If the lease is renewed meanwhile, the sandbox must survive,
+// and so must uploads, downloads and other requests to it. Without renewals, the sandbox must end. In the long test
+// run, the freeze also exceeds the timeouts of yamux, the library that carries those requests.
 func (s *saving) checkLease() {
 	ctx, stop := s.t.Context(), s.openWithLease()
 	var calls sync.WaitGroup
@@ -206,12 +206,12 @@ func (s *saving) checkLease() {
 	}
 }
 
-// checkEarlierRelease checks that a freeze never outlasts the lease if an earlier release of ECS has started the
-// sandbox. After a thaw, the old ecs-init checks the lease before it reads the queued renewals, so it would end the
-// program. To imitate the earlier release, the test removes the fields long_pauses and crc32c from the sandbox's JSON
-// state file.
+// checkEarlierRelease checks a sandbox that an earlier release of ECS has started. The agent must thaw such a sandbox
+// before its lease expires. Its old ecs-init checks the lease before it reads the renewals that arrived during the
+// freeze, so a longer freeze would end the program.
 //
-// Finally, the test checks that Reap removes a frozen sandbox.
+// To imitate the earlier release, the test removes the fields long_pauses and crc32c from the sandbox's JSON state
+// file. Finally, the test checks that Reap removes a frozen sandbox.
 func (s *saving) checkEarlierRelease() {
 	stop := s.openWithLease()
 	records, err := filepath.Glob(filepath.Join(s.cfg.StateDir, string(s.request.AttemptID.Task)+"*.json"))

@@ -26,8 +26,9 @@ const (
 	referenceIdleTimeout = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// minAgeToReplace is how old a reference container must be before it is replaced because a container copied from it
-	// has failed to start. The task may be at fault instead, and must not cause constant replacements.
+	// minAgeToReplace limits how often a reference container is replaced. When a container fails to start, the agent
+	// replaces its reference container, but only if that is older than minAgeToReplace. The task may be at fault
+	// instead, and must not cause constant replacements.
 	minAgeToReplace = 30 * time.Second
 )
 
@@ -331,9 +332,8 @@ func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	}
 }
 
-// removeUnused removes unused reference containers from Docker, except for the recently used ones that takeUnused
-// keeps. The optional function evict selects unused ones to remove even if they were used recently. If a removal fails,
-// the method reap retries it later.
+// removeUnused removes unused reference containers from Docker. It keeps a few recently used ones for later tasks,
+// unless the optional function evict returns true for them. If a removal fails, the method reap retries it later.
 func (rs *references) removeUnused(ctx context.Context, evict func(*reference) bool) {
 	for _, ref := range rs.takeUnused(evict) {
 		if ref.inDocker == nil {

@@ -211,12 +211,12 @@ func (r *Runtime) openLayers(engine system.Info) error {
 	return nil
 }
 
-// RunsUnpacked reports whether a container with the settings s can run from an image that the agent unpacks itself (see
-// Layers). That requires starting the container without Docker. s.Image is ignored.
+// RunsUnpacked reports whether a container with the settings s can run from an image that the agent has unpacked
+// itself. That requires starting the container without Docker. s.Image is ignored.
 //
-// A result of true can be provisional. The container copies its configuration from an idle Docker container, which
-// RunsUnpacked creates in the background without waiting. If that configuration turns out to be unusable without
-// Docker, Create returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
+// A result of true may later prove wrong. The container needs a reference container, an idle Docker container whose
+// configuration it copies. RunsUnpacked starts creating one, but does not wait for it. If the configuration turns out
+// to be unusable without Docker, Create returns runtime.ErrNoImage, and the next call of RunsUnpacked returns false.
 func (r *Runtime) RunsUnpacked(ctx context.Context, s task.Shape) (bool, error) {
 	if !r.choice.wanted() || !unpack.Possible() || oci.CheckParent() != nil {
 		return false, nil

@@ -28,19 +28,20 @@ import (
 	"ecs/test/images"
 )
 
-// saving is an agent with one sandbox at a time, whose files it saves.
+// saving is a test fixture for saving a sandbox's files. It acts as an agent that runs one sandbox at a time.
 type saving struct {
 	box
 	cfg       direct.Config
 	runtime   *direct.Runtime
 	isolation task.Isolation
-	deadline  func() time.Duration // of new sandboxes; nil: they have no lease
-	request   runtime.StartRequest // of the sandbox
-	layers    [][]byte             // of its image; nil: the next commit asks for the base
-	changes   [][]byte             // the layers of its last save above those
-	saved     []string             // their digests
-	loaded    []string
-	list      string // the command that lists its files
+	deadline  func() time.Duration // deadline gives new sandboxes their lease. If nil, they have none.
+	request   runtime.StartRequest // request is the request that started the current sandbox.
+	// layers holds the layers of the sandbox's image. If it is nil, the next commit exports the image as one layer.
+	layers  [][]byte
+	changes [][]byte // changes holds the layers that saves have added on top of the image.
+	saved   []string // saved holds the digests of the layers in changes.
+	loaded  []string
+	list    string // list is the shell command that lists the sandbox's files.
 }
 
 func newSaving(t *testing.T, c *client.Client, mode direct.Mode, isolation task.Isolation) *saving {
@@ -73,7 +74,8 @@ func (s *saving) use(c runtime.Container, err error) {
 	s.box = box{sandbox.Client{Open: c.(runtime.Tunneler).Tunnel}, s.t, c}
 }
 
-// open replaces the sandbox.
+// open removes the current sandbox, if any, and starts a new one from the named image. If warm is true, the new sandbox
+// starts in a warm container.
 func (s *saving) open(name string, warm bool) {
 	s.t.Helper()
 	ctx := s.t.Context()
@@ -102,7 +104,7 @@ func (s *saving) open(name string, warm bool) {
 	}
 }
 
-// adopt has the agent's next process take over the sandbox.
+// adopt simulates a restart of the agent. It closes the runtime, and lets a new runtime take over the sandbox.
 func (s *saving) adopt() {
 	s.t.Helper()
 	s.check(s.runtime.Close(s.t.Context()))
@@ -120,7 +122,7 @@ func (s *saving) sh(script string) string {
 	return out
 }
 
-// save builds on the sandbox's last save.
+// save saves the sandbox's changes since its last save, and updates s.changes and s.saved.
 func (s *saving) save() {
 	s.t.Helper()
 	spool, err := os.CreateTemp(s.t.TempDir(), "")
@@ -136,7 +138,8 @@ func (s *saving) save() {
 	s.changes = s.changes[:len(s.saved)]
 }
 
-// commit does what a control node does, and loads the image into the engine.
+// commit saves the sandbox and assembles an image from the saved layers, as a control node would. It loads the image
+// into Docker and returns the image's name.
 func (s *saving) commit() (name string) {
 	s.t.Helper()
 	ctx, files := s.t.Context(), s.saver()
@@ -188,7 +191,8 @@ func (s *saving) load(origin runtime.Origin) (name string) {
 	return name
 }
 
-// nextGeneration runs a script, and replaces the sandbox by one of its saved files, which must be the same.
+// nextGeneration runs a script in the sandbox, saves the sandbox as an image, and starts a new sandbox from that image.
+// It checks that the new sandbox has the same files as the old one.
 func (s *saving) nextGeneration(script string, warm bool) {
 	s.t.Helper()
 	want := s.sh(script + "\n" + s.list)
@@ -198,7 +202,8 @@ func (s *saving) nextGeneration(script string, warm bool) {
 	}
 }
 
-// knownTraps are two generations of changes that engines have got wrong, or that chance would rarely produce.
+// knownTraps holds two scripts that change files, and the sandbox is saved and replaced after each. They make changes
+// that container engines have saved wrongly, or that the test's random changes would rarely produce.
 var knownTraps = []string{`mkdir /traps; cd /traps
 	mkdir -p renamed/sub again/sub deep/sub to-link to-file swap1 swap2; for d in */ */sub; do echo $d >$d/file; done
 	echo shared >renamed/linked; ln renamed/linked deep/linked; ln -s again to-dir; touch kept $(printf %0255d 1)
@@ -211,8 +216,11 @@ var knownTraps = []string{`mkdir /traps; cd /traps
 	rm -r to-link to-file to-dir; ln -s deep to-link; touch to-file; mkdir to-dir; touch to-dir/new
 	ln kept kept2; mkdir -p $(seq -s / 40)`}
 
-// checkGenerations shows that a container of the saved files has the same tree. The second of every three
-// generations was warm, is adopted, and has the layers of its image merged into one.
+// checkGenerations checks that saving preserves a sandbox's files. In each round, it changes the files at random and
+// replaces the sandbox with one that starts from the saved image.
+//
+// The second of every three rounds covers three more cases: the sandbox runs in a warm container, a restarted agent
+// takes it over, and the layers of its image are merged into one.
 func (s *saving) checkGenerations() {
 	s.open(images.Tree, false)
 	for i := range scale.Of(2, 12) {
@@ -220,7 +228,7 @@ func (s *saving) checkGenerations() {
 		if i < len(knownTraps) {
 			script += "\n" + knownTraps[i]
 		}
-		if s.isolation != "" { // its programs cannot set capabilities
+		if s.isolation != "" { // Programs in gVisor cannot set file capabilities.
 			script = strings.Replace(script, "prog capable print ''", "touch /tmp/capable", 1)
 		}
 		s.sh("head -c 2000000 /dev/zero >/ballast; " + images.MutateTree(100+i, 50))
@@ -233,8 +241,9 @@ func (s *saving) checkGenerations() {
 	}
 }
 
-// checkAgentsFilesStayOut adds a link to the last image, so that the engine mounts the agent's directory at another
-// path.
+// checkAgentsFilesStayOut checks that a save leaves out the directory that the agent mounts at /.ecs, even if the mount
+// ends up at another path. The test makes /.ecs a symbolic link to /elsewhere in the sandbox's image, so that Docker
+// mounts the directory there.
 func (s *saving) checkAgentsFilesStayOut() {
 	origin, err := s.saver().Origin(s.t.Context())
 	s.check(err)
@@ -270,7 +279,8 @@ func TestOnlyChangesAreSaved(t *testing.T) {
 	t.Parallel()
 	inBothModes(t, func(s *saving) {
 		wantUnchanged := func(want bool, when string) {
-			for range 3 { // the third call may not look at the files
+			// After two calls that find no change, Unchanged may answer from a cache. The third call tests that cache.
+			for range 3 {
 				if got := s.saver().Unchanged(s.t.Context(), runtime.SaveRequest{Saved: s.saved}); got != want {
 					s.save()
 					s.t.Fatalf("%s, Unchanged returns %t: %.1000q", when, got, bytes.ReplaceAll(s.changes[len(s.changes)-1], []byte{0}, nil))

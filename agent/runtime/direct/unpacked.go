@@ -78,11 +78,11 @@ func imageGone(err error) error {
 	return err
 }
 
-// handleLostBase handles the loss of i.Base, the Docker image whose layers the image i reuses. err is the error from a
-// container's setup, and i may be nil.
+// handleLostBase checks whether a container's setup has failed because of the image's base. The base is a Docker image
+// whose layers this unpacked image reuses. err is the setup's error, and the receiver may be nil.
 //
-// If err shows that i.Base is gone or unusable, handleLostBase returns an error that reports i as missing. It also
-// marks all images with this base as unusable, so that they are downloaded again. Any other err is returned unchanged.
+// If err shows that the base is gone or unusable, handleLostBase returns an "image not found" error. It also marks all
+// images with this base as unusable, so that they are downloaded again. Any other err is returned unchanged.
 func (i *unpackedImage) handleLostBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -91,10 +91,11 @@ func (i *unpackedImage) handleLostBase(err error) error {
 	return imageGone(runtime.ErrNoImage)
 }
 
-// pin protects the image from removal for as long as a container exists. dir is that container's directory. pin returns
-// the layers and volumes that the container has to mount.
+// pin protects the image from removal for as long as the container with the directory dir exists. It returns the layers
+// and volumes that the container has to mount.
 //
-// The image i may reuse layers of the Docker image base. pin fails if base lacks one of those layers.
+// An unpacked image may reuse layers of a Docker image. base describes that Docker image, and pin fails if it lacks one
+// of the reused layers.
 func (i *unpackedImage) pin(dir string, base oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: base.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}

@@ -140,8 +140,9 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 		}
 	}
 	if p.Resumed {
-		// Under gVisor, the working directory would be initwire.GVisorWorkdir, which is in /tmp. The sandbox's saved
-		// files might keep the engine from creating that directory.
+		// This matters only under gVisor, where the working directory is otherwise a new directory in /tmp. The engine
+		// might fail to create that directory, because the sandbox may have replaced /tmp before it was saved. setAside
+		// creates the directory instead (initwire.GVisorWorkdir).
 		config.WorkingDir = "/"
 	}
 	if IsReference(p.AttemptID) {

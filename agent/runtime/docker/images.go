@@ -17,7 +17,7 @@ import (
 	"ecs/internal/task"
 )
 
-// maxConfigs limits the cache of image settings.
+// maxConfigs is the maximum number of images whose settings are cached.
 const maxConfigs = 1024
 
 // Images implements runtime.ImageStore on the engine. It is safe for concurrent use.
@@ -27,8 +27,9 @@ type Images struct {
 	lookups lookups
 	watch   sync.Once
 
-	mu      sync.Mutex
-	configs map[string]container.ImageConfig // by id, which identifies content, so no entry gets outdated
+	mu sync.Mutex
+	// configs caches the settings of images by image id. An id is a hash of the content, so no entry gets outdated.
+	configs map[string]container.ImageConfig
 }
 
 // NewImages makes an Images without any I/O. It watches the engine's events until life ends.
@@ -109,8 +110,9 @@ func (s *Images) LookUp(ctx context.Context, name string) (runtime.NodeImage, er
 	return stored, nil
 }
 
-// canonical returns the full form of a reference. The engine would take "6" for any image
-// whose id begins with it, but never takes a name with a registry for an id.
+// canonical returns the full form of an image name, for example "docker.io/library/busybox:latest" for "busybox". The
+// full form keeps the engine from mistaking a name for an id. Given just "6", the engine would match an image whose id
+// begins with 6.
 func canonical(ref string) (reference.Named, error) {
 	name, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
@@ -119,9 +121,8 @@ func canonical(ref string) (reference.Named, error) {
 	return reference.TagNameOnly(name), nil
 }
 
-// List implements runtime.ImageStore. Names are as the engine writes them: without the
-// default registry. With the containerd image store the engine also lists
-// "repository@digest" as a tag; those are left out.
+// List implements runtime.ImageStore. It returns names in the engine's short form, without the default registry. It
+// leaves out entries of the form "repository@digest", which the containerd image store lists among the tags.
 func (s *Images) List(ctx context.Context) ([]string, error) {
 	found, err := s.listImages(ctx)
 	if err != nil {
@@ -160,15 +161,17 @@ func (s *Images) listImages(ctx context.Context) (found []image.Summary, err err
 	return found, nil
 }
 
-// isTag reports whether an entry of RepoTags is a tag. The containerd image store has
-// references with digests there, too.
+// isTag reports whether an entry in Docker's list of an image's tags (RepoTags) is a real tag. The list can also hold a
+// placeholder for "no tag" or, with the containerd image store, entries of the form "repository@digest".
 func isTag(ref string) bool { return ref != "<none>:<none>" && !strings.Contains(ref, "@") }
 
-// isOperatorsTag reports whether an entry of RepoTags is a tag that no agent has made.
+// isOperatorsTag reports whether ref is a real tag, and not one that an agent has given to a stored image.
 func isOperatorsTag(ref string) bool { return isTag(ref) && !task.IsStoredImage(ref) }
 
-// DropPartial frees the layers that cancelled pulls have left, which the containerd image store keeps for eight hours.
-// Any prune does that, and the filter of this one matches no image. It may make a running pull fail.
+// DropPartial frees the layers that cancelled pulls have left behind. The containerd image store would otherwise keep
+// them for eight hours. DropPartial may make a running pull fail.
+//
+// Docker frees these layers during every image prune. So DropPartial runs a prune whose filter matches no image.
 func (s *Images) DropPartial(ctx context.Context) error {
 	return s.engine.call(ctx, "image_remove", removeImage, func(ctx context.Context) error {
 		_, err := s.engine.client.ImagesPrune(ctx, filters.NewArgs(filters.Arg("label", "ecs.no-image-has-this-label")))
@@ -186,7 +189,8 @@ func (s *Images) Remove(ctx context.Context, ref string) error {
 		_, err := s.engine.client.ImageRemove(ctx, name.String(), image.RemoveOptions{PruneChildren: true})
 		return err
 	})
-	s.lookups.forget() // the engine's event may arrive after the next lookup
+	// Clear the cache now. The engine's event about the removal clears it too, but may arrive after the next lookup.
+	s.lookups.forget()
 	switch {
 	case errdefs.IsNotFound(err):
 		err = runtime.ErrNoImage

@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	// lookupMaxAge is how long the result of an image lookup is used at most, as Engine
-	// 20.10 sends no event when BuildKit gives a name to another image. A background task
-	// repeats the lookup every refresh, until no task has needed it for keepWanted.
+	// lookupMaxAge is how long a cached image lookup stays valid. The engine's events alone can't keep the cache
+	// current, because Docker 20.10 sends no event when BuildKit moves a name to another image.
 	lookupMaxAge = 1500 * time.Millisecond
-	refresh      = time.Second
-	keepWanted   = time.Minute
+	// refresh is how often the cached lookups are repeated in the background.
+	refresh = time.Second
+	// keepWanted is how long a name stays in the cache after a task last asked for it.
+	keepWanted = time.Minute
 	// maxLookups limits the number of cached lookups.
 	maxLookups = 256
 	// eventsRetry is the pause before reconnecting to the engine's events.
 	eventsRetry = time.Second
 )
 
-// lookups caches which image a name means on the engine. It is only used while the
-// engine's events are received, and any event about an image clears it. The zero value
-// caches nothing until watchEvents has connected.
+// lookups is a cache that maps image names to the engine's images. Any event from the engine about an image clears the
+// cache. The cache stores nothing while the agent is not receiving those events, so a new cache stays empty until
+// watchEvents has connected.
 type lookups struct {
 	mu        sync.Mutex
 	listening bool
@@ -39,10 +40,11 @@ type lookups struct {
 type lookup struct {
 	image  runtime.NodeImage
 	until  time.Time
-	wanted time.Time // when a task last needed it
+	wanted time.Time // wanted is when a task last asked for this image name.
 }
 
-// get also returns the version that put needs.
+// get returns the cached image for the name ref. known is false if the entry is missing or has expired. The caller then
+// asks the engine, and passes the answer to put together with version.
 func (l *lookups) get(ref string) (image runtime.NodeImage, known bool, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,8 +57,8 @@ func (l *lookups) get(ref string) (image runtime.NodeImage, known bool, version 
 	return found.image, now.Before(found.until), l.version
 }
 
-// put stores the engine's answer, unless the cache was cleared since get or wanted
-// returned version.
+// put caches the engine's answer for the name ref. version is the cache's version from before the engine was asked. If
+// the cache has been cleared since then, the answer may be outdated, and put discards it.
 func (l *lookups) put(ref string, image runtime.NodeImage, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,7 +77,8 @@ func (l *lookups) put(ref string, image runtime.NodeImage, version uint64) {
 	found.image, found.until = image, now.Add(lookupMaxAge)
 }
 
-// wanted returns the names to look up again, and drops those that no task needs any more.
+// wanted returns the cached image names that should be refreshed, and the cache's version to pass to put. It deletes
+// the names that no task has asked for within keepWanted.
 func (l *lookups) wanted() (refs []string, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,8 +95,8 @@ func (l *lookups) wanted() (refs []string, version uint64) {
 // forget clears the cache.
 func (l *lookups) forget() { l.reset(nil) }
 
-// reset clears the cache and records whether events are received from now on, unless
-// listening is nil.
+// reset clears the cache. If listening is not nil, reset also records whether the agent now receives the engine's
+// events.
 func (l *lookups) reset(listening *bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,10 +121,11 @@ func (s *Images) watchEvents() {
 	})
 }
 
-// followImageEvents handles events until the connection ends.
+// followImageEvents keeps the cache of image lookups current, until the connection to the engine's events ends. It
+// clears the cache on each event about an image, and refreshes the cached names periodically.
 func (s *Images) followImageEvents(ctx context.Context) error {
-	// Events reads the client's API version without a lock, so a call that negotiates it
-	// has to come first.
+	// The Docker client negotiates the API version on its first call. Its Events method reads that version without a
+	// lock, so another call must finish the negotiation first.
 	err := s.engine.call(ctx, "version", shortCall, func(ctx context.Context) error {
 		_, err := s.engine.client.ServerVersion(ctx)
 		return err
@@ -129,8 +133,8 @@ func (s *Images) followImageEvents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The engine may answer before it watches for events. With Since it also sends the
-	// events from now until then.
+	// The engine may respond to this request before it has subscribed to events. The option Since makes it also send
+	// the events from that gap, so that none is lost.
 	now := time.Now()
 	heard, broken := s.engine.client.Events(ctx, events.ListOptions{
 		Since:   fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond()),

@@ -56,12 +56,11 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 	}
 }
 
-// hostConfig describes what the container may do and use. Everything is denied or limited unless p.Shape allows it.
-// p.Shape holds the task's settings that are fixed once a container has started. If the container has no network,
-// etcFiles are mounted in its /etc.
+// hostConfig returns a container's permissions, limits and mounts. Everything is denied or limited unless p.Shape
+// allows it. If the container has no network, etcFiles are mounted in its /etc.
 //
-// No setting of the task outside p.Shape affects the result. A warm container can therefore run any task with an equal
-// Shape. runtime.Runtime.StartWarm relies on this.
+// p.Shape holds those settings of a task that can't change once its container has started. No other setting of the task
+// affects the result. So a warm container can run any task with an equal Shape, which StartWarm relies on.
 func hostConfig(p container.Plan, network string, etcFiles []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}
@@ -73,10 +72,11 @@ func hostConfig(p container.Plan, network string, etcFiles []string, engine Fact
 	// caps becomes the container's capability bounding set. It includes Docker's default capabilities, because the
 	// kernel refuses to execute a file that has a capability outside of the bounding set.
 	//
-	// The program still gets only the capabilities that its task asked for, because ecs-init drops the extra ones when
-	// it starts the program. Without no_new_privs, ecs-init drops them from the program's bounding set too. With
-	// no_new_privs, they can stay in the bounding set, because executing a file cannot bring them back
-	// (cap_bprm_creds_from_file in Linux's security/commoncap.c).
+	// The program still gets only the capabilities that its task asked for. ecs-init drops the extra ones when it
+	// starts the program, and the program can't regain them by executing a file:
+	//
+	//   - With no_new_privs, the kernel prevents that (cap_bprm_creds_from_file in Linux's security/commoncap.c).
+	//   - Without no_new_privs, ecs-init also removes the extra ones from the program's bounding set.
 	caps := slices.Concat(initwire.OwnCaps, task.DockerCaps(), s.Caps())
 	slices.Sort(caps)
 	privileges := "no-new-privileges"
@@ -100,11 +100,11 @@ func hostConfig(p container.Plan, network string, etcFiles []string, engine Fact
 	}
 }
 
-// chownInit makes the container's root user the owner of the ecs-init executable. Only the file's owner has permission
-// to read it.
+// chownInit makes the container's root user the owner of the ecs-init executable, which only its owner may read.
 //
-// If Docker uses user namespaces, the container's root user is not the host's root user, and could not otherwise read
-// the file. The kernel would then deny ecs-init access to its own files in /proc (would_dump in Linux's fs/exec.c).
+// The change matters if Docker uses user namespaces, because the container's root user is then not the host's root
+// user. ecs-init must be able to read its own executable. If a process can't, the kernel denies it access to its own
+// files in /proc (would_dump in Linux's fs/exec.c).
 func chownInit(dir container.Dir, engine system.Info) error {
 	// With Docker's option userns-remap, the engine's data directory has the name "UID.GID". These numbers are the
 	// host's ids for the container's root user (moby, daemon.setupDaemonRoot).

@@ -24,24 +24,26 @@ const (
 	innerName = "eth0"
 	// maxPorts is the kernel's limit for one bridge (BR_MAX_PORTS).
 	maxPorts = 1 << 10
-	// maxPrefix is the longest prefix with which each half of a subnet has an address for every port.
+	// maxPrefix is the prefix length of the smallest subnet that the agent can share with Docker. Each of the two uses
+	// one half of the subnet, and half of a /21 has 1,024 addresses, as many as a bridge has ports.
 	maxPrefix = 21
-	// forwardWithin is how long the kernel may take to let a port carry packets.
+	// forwardWithin is how long to wait for a new bridge port to start forwarding packets.
 	forwardWithin = 10 * time.Second
 )
 
-// Bridge connects containers that the engine does not know to the bridge of a Network. The firewall rules name
-// only the bridge, so they hold for these containers too.
+// Bridge connects containers that were started without Docker to the Linux bridge of a Docker network. The firewall
+// rules match on the bridge, so they apply to these containers too. A Bridge is safe for concurrent use.
 //
-// The containers get addresses from the upper half of the subnet. The engine assigns the lowest free one, and
-// runs out of ports before it gets there. It is safe for concurrent use.
+// These containers get IP addresses from the upper half of the subnet, which Docker never uses. Docker always assigns
+// the lowest free address, and the bridge runs out of ports before the lower half is used up.
 type Bridge struct {
 	index, mtu int
 	gateway    netip.Prefix // the bridge's own address, with the length of the subnet's prefix
 }
 
-// Addresses are used in turn, so that RemovePorts is done with one before it is used again. Agents that share
-// a bridge begin at different ones.
+// IP addresses are assigned round-robin, so that RemovePorts has time to clean up after a container before its address
+// is reused. firstTurn is the position at which this process starts, and turns counts the addresses tried since. The
+// start is random, because several agents may share a bridge.
 var (
 	firstTurn = rand.Uint32()
 	turns     atomic.Uint32
@@ -49,8 +51,8 @@ var (
 
 var errSmallSubnet = errors.New("too small to share with the engine")
 
-// CheckSubnet returns the error that OpenBridge would return if the network's subnet is too small. It
-// ignores other faults, which may last only a moment.
+// CheckSubnet checks that the named network's subnet is large enough to share with Docker. If not, it returns the same
+// error as OpenBridge. It ignores all other faults, because they may last only a moment.
 func CheckSubnet(name string) error {
 	if _, err := findBridge(name); errors.Is(err, errSmallSubnet) {
 		return err
@@ -63,14 +65,15 @@ var ErrFull = fmt.Errorf("this node's network has %d containers, which is the ke
 
 // Capacity returns how many containers the network with that name can have.
 func Capacity(name string) int {
-	const taken = 3 // the first and the last address, and the bridge's own
+	const taken = 3 // Three addresses are reserved: the subnet's first, its last, and the bridge's own.
 	if b, err := findBridge(name); errors.Is(err, errSmallSubnet) {
 		return 1<<(32-b.gateway.Bits()) - taken
 	}
-	return maxPorts - 1 // no port has the number 0
+	return maxPorts - 1 // The kernel does not use port number 0.
 }
 
-// findBridge also returns the bridge if the error is errSmallSubnet.
+// findBridge looks up the Linux bridge with the given name. If its subnet is too small, findBridge returns both the
+// bridge and an error that wraps errSmallSubnet.
 func findBridge(name string) (*Bridge, error) {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -91,8 +94,10 @@ func findBridge(name string) (*Bridge, error) {
 	return b, nil
 }
 
-// OpenBridge returns the bridge of the network with that name, after it has connected an empty namespace as a
-// test. The caller must keep the engine from removing the network, by running one of its containers there.
+// OpenBridge returns the bridge of the named Docker network. It first tests the bridge by connecting an empty network
+// namespace to it.
+//
+// The caller must keep a Docker container running on the network, so that Docker does not remove the network.
 func OpenBridge(name string) (*Bridge, error) {
 	b, err := findBridge(name)
 	if err != nil {
@@ -103,7 +108,7 @@ func OpenBridge(name string) (*Bridge, error) {
 		return nil, fmt.Errorf("make a network namespace: %w", err)
 	}
 	defer empty.Close()
-	_, err = b.connect(empty) // the link ends with the namespace
+	_, err = b.connect(empty) // The kernel deletes this test link together with the namespace.
 	return b, err
 }
 
@@ -126,7 +131,8 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 	defer host.Close()
 	pair, address, err := b.addPair(host, inside)
 	if errors.Is(err, unix.EXFULL) {
-		return Port{}, errors.Join(ErrFull, host.LinkDel(pair)) // the pair was made, and only not added to the bridge
+		// The kernel has created the veth pair, although it could not attach the pair to the bridge.
+		return Port{}, errors.Join(ErrFull, host.LinkDel(pair))
 	}
 	if err != nil {
 		return Port{}, fmt.Errorf("add a port to the bridge: %w", err)
@@ -147,7 +153,8 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 	return Port{address, pair.Index, b.index}, err
 }
 
-// addPair adds a pair of links, both down, from the bridge into a namespace. It takes the next free address.
+// addPair creates a veth pair with one end on the bridge and the other end in the network namespace inside. Both ends
+// are still down. addPair also picks the next free IP address for the container.
 func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *netlink.Veth, address netip.Addr, err error) {
 	for range maxPorts {
 		address = upperAddress(b.gateway, firstTurn+turns.Add(1))
@@ -155,7 +162,8 @@ func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *net
 		attrs.Name, attrs.MTU, attrs.MasterIndex = portName(address), b.mtu, b.index
 		attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // by default the kernel allocates one for each CPU
 		pair = netlink.NewVeth(attrs)
-		// The hardware address follows from the address, so an old entry in the machine's ARP cache is still right.
+		// The MAC address is derived from the IP address. So if an IP address is reused, its old entry in the machine's
+		// ARP cache is still correct.
 		pair.PeerName, pair.PeerNamespace, pair.PeerHardwareAddr = innerName, netlink.NsFd(inside), append([]byte{0x02, 0x42}, address.AsSlice()...)
 		if err = host.LinkAdd(pair); !errors.Is(err, unix.EEXIST) {
 			break
@@ -164,7 +172,8 @@ func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *net
 	return pair, address, err
 }
 
-// upperAddress returns one of the addresses in the upper half of an IPv4 subnet, without the broadcast address.
+// upperAddress returns an address in the upper half of an IPv4 subnet. turn is the position within that half, and wraps
+// around before it reaches the broadcast address.
 func upperAddress(subnet netip.Prefix, turn uint32) netip.Addr {
 	half := uint32(1) << (31 - subnet.Bits())
 	address := subnet.Masked().Addr().As4()
@@ -192,8 +201,10 @@ func (b *Bridge) configure(inside netns.NsHandle, address netip.Addr) error {
 		h.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: b.gateway.Addr().AsSlice()}))
 }
 
-// awaitForwarding waits until a port whose peer is up carries packets. The kernel enables it in the background, and
-// a program whose first packet is lost waits for a second. Current kernels do it at once when they are asked.
+// awaitForwarding waits until a bridge port forwards packets. Both ends of the port's veth pair must be up already.
+//
+// The kernel enables a new port in the background. A packet that is sent too early is lost, which delays the program by
+// a second. On current kernels, querying the link makes the kernel enable the port at once.
 func awaitForwarding(host *netlink.Handle, port int) error {
 	for end := time.Now().Add(forwardWithin); time.Now().Before(end); time.Sleep(time.Millisecond / 2) {
 		link, err := host.LinkByIndex(port)

@@ -18,13 +18,13 @@ import (
 	"ecs/agent/runtime/nsthread"
 )
 
-// ownBridge moves the test into a new network namespace, and makes a bridge there with a prefix of that length.
+// ownBridge moves the test into a new network namespace, and makes a bridge there with the address 10.9.0.1/bits.
 func ownBridge(t *testing.T, bits int) *netlink.Bridge {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
-	runtime.LockOSThread() // the thread and its namespace end with the test
+	runtime.LockOSThread() // The thread is never unlocked, so Go discards it, and its namespace, when the test ends.
 	own, err := netns.New()
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestABridgeIsFullWhenItsRoomIsUsed(t *testing.T) {
 	}
 }
 
-// A port that the kernel has not enabled yet would lose a program's first packet.
+// A bridge port must already forward packets when connect returns. Otherwise a program's first packet would be lost.
 func TestPortsForwardAtOnce(t *testing.T) {
 	b, err := OpenBridge(ownBridge(t, 16).Name)
 	if err != nil {
@@ -83,7 +83,8 @@ func TestPortsForwardAtOnce(t *testing.T) {
 		if err := nsthread.Run(func() (err error) { inside, err = netns.New(); return err }); err != nil {
 			t.Fatal(err)
 		}
-		defer inside.Close() // not earlier, so that no port disappears while portState lists them
+		// All namespaces stay open until the test ends, so that no port disappears while portState lists the ports.
+		defer inside.Close()
 		port, err := b.connect(inside)
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +96,8 @@ func TestPortsForwardAtOnce(t *testing.T) {
 	}
 }
 
-// portState lists all ports, because a question about one link would make the kernel enable it.
+// portState returns the state of a bridge port. It asks the kernel for all ports, because a query for just this one
+// would make the kernel enable the port, and so change the result.
 func portState(t *testing.T, port int) byte {
 	request := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
 	request.AddData(nl.NewIfInfomsg(unix.AF_BRIDGE))

@@ -19,32 +19,33 @@ var (
 	errRemoved = errors.New("the container was removed")
 )
 
-// container is the container of one attempt. Locks are taken in the order engine,
-// container.
+// container is the fake container of one attempt. Code that needs both locks must take the engine's lock first, and
+// then the container's.
 type container struct {
 	e       *Engine
 	number  int64
 	node    string
-	warm    *warmState // nil unless it was started as a warm container
+	warm    *warmState // warm is nil unless the container was started as a warm container.
 	tok     task.AttemptID
 	spec    task.Spec
-	image   string // its id
+	image   string // image is the id of the container's image.
 	streams [2]*stream
 	input   *input
 	files   files
 	hosts   hostFilter
 	stop    stopSignal
-	used    task.Usage         // by the program's goroutine
-	done    chan struct{}      // closed when the exit is known and set
-	life    context.Context    // the program's
-	abort   context.CancelFunc // ends the program
+	used    task.Usage         // used is the program's resource usage. Only the program's goroutine updates it.
+	done    chan struct{}      // done is closed once mu.exit and mu.exitFail are set.
+	life    context.Context    // life is the context in which the program runs.
+	abort   context.CancelFunc // abort cancels life, which ends the program.
 
 	mu struct {
 		sync.Mutex
-		started        bool
-		program        chan struct{} // closed when the program's goroutine has ended; nil before a start
-		dying          bool          // its end has begun
-		verdict        *runtime.Exit // the exit if something other than the program itself ends it
+		started bool
+		// program is closed when the program's goroutine ends. It is nil until the start.
+		program        chan struct{}
+		dying          bool          // dying is true once endSoon has begun to kill the program.
+		verdict        *runtime.Exit // verdict is the exit to report if the program is killed.
 		crashed        bool
 		killed         bool
 		removed        bool
@@ -52,11 +53,11 @@ type container struct {
 		exit           runtime.Exit
 		exitFail       error
 		run            *Run
-		lease          time.Duration // the end of its lease; 0: none
-		ignoresRenewal bool          // set by Forget
-		limit          *time.Timer   // for the run limit, then for the grace period; nil: none
-		limited        bool          // the run limit was reached
-		fence          *time.Timer   // for the lease; nil: none
+		lease          time.Duration // lease is the time at which the lease ends, or 0 if there is no lease.
+		ignoresRenewal bool          // ignoresRenewal is set by Engine.Forget.
+		limit          *time.Timer   // limit fires at the task's run timeout, and again when the grace period ends.
+		limited        bool          // limited is true once the run timeout has started the grace period.
+		fence          *time.Timer   // fence ends the program before its lease expires. It is nil without a lease.
 	}
 }
 
@@ -78,7 +79,7 @@ func (c *container) begun() bool {
 	return c.mu.started
 }
 
-// begin starts the program. Its lease ends at end, or later if it was renewed before.
+// begin starts the program. end is the time at which its lease expires, unless a renewal has already set a later time.
 func (c *container) begin(script []string, end time.Duration) error {
 	now := c.e.Now()
 	c.e.mu.Lock()
@@ -127,7 +128,7 @@ func (c *container) perform(script []string, began time.Time) {
 		c.mu.run.EndedAt = time.Now()
 	}
 	if c.mu.crashed {
-		return // nothing reports the exit
+		return // A crashed machine reports no exit.
 	}
 	end := runtime.Exit{Code: sigkilled}
 	switch {
@@ -142,7 +143,8 @@ func (c *container) perform(script []string, began time.Time) {
 	c.finishLocked(end, nil)
 }
 
-// finishLocked sets the exit. The container's lock is held.
+// finishLocked records the result for Wait and wakes its callers. Only the first call has an effect. The caller must
+// hold the container's lock.
 func (c *container) finishLocked(exit runtime.Exit, err error) {
 	if !c.mu.isOver {
 		c.mu.isOver, c.mu.exit, c.mu.exitFail = true, exit, err
@@ -150,7 +152,8 @@ func (c *container) finishLocked(exit runtime.Exit, err error) {
 	}
 }
 
-// renew moves the end of the lease. The program ends before it without the agent's help.
+// renew extends the lease until end. Without another renewal, a timer ends the program shortly before that time
+// (task.FenceAhead), even if the agent is gone.
 func (c *container) renew(end time.Duration) {
 	now := c.e.Now()
 	c.e.mu.Lock()
@@ -162,7 +165,7 @@ func (c *container) renew(end time.Duration) {
 	}
 	c.mu.lease = end
 	if c.mu.run == nil {
-		return // begin uses it
+		return // The program has not started yet. begin sets the timer for this lease.
 	}
 	c.mu.run.Lease = time.Now().Add(end - now)
 	if c.mu.fence == nil {
@@ -170,7 +173,8 @@ func (c *container) renew(end time.Duration) {
 	}
 }
 
-// watchLocked checks the lease again after that time.
+// watchLocked starts a timer that checks the lease after the given delay. If the lease is about to expire by then, the
+// timer ends the program. If the lease has been renewed, the timer starts again.
 func (c *container) watchLocked(after time.Duration) {
 	c.mu.fence = time.AfterFunc(after, func() {
 		now := c.e.Now()
@@ -186,8 +190,8 @@ func (c *container) watchLocked(after time.Duration) {
 	})
 }
 
-// endSoon ends the program, after a delay if SlowKill set one. The verdict is its exit
-// unless there is already one, or the program ends by itself first.
+// endSoon kills the program, after a delay if SlowKill has set one. verdict is the exit to report. It is ignored if an
+// earlier kill has already set a verdict, or if the program ends by itself first.
 func (c *container) endSoon(verdict *runtime.Exit) {
 	lingers := c.e.randomKillDelay()
 	c.mu.Lock()
@@ -219,7 +223,8 @@ func (c *container) endNow(verdict *runtime.Exit) {
 	c.abort()
 }
 
-// readoptEnd sets the exit as a process sees it that adopts the container.
+// readoptEnd is called when a restarted agent adopts the container. If the program has already ended, and its exit
+// status does not survive a restart of the agent, readoptEnd marks the exit as interrupted.
 func (c *container) readoptEnd() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -228,7 +233,8 @@ func (c *container) readoptEnd() {
 	}
 }
 
-// interrupt ends the program from outside ECS.
+// interrupt simulates a kill by something other than ECS, such as `docker kill`, and waits for the program to end. It
+// reports whether the program was running.
 func (c *container) interrupt(why string) (ran bool) {
 	c.mu.Lock()
 	program, over := c.mu.program, c.mu.isOver
@@ -255,7 +261,8 @@ func (c *container) crash() {
 	c.abort()
 }
 
-// userExists accepts the users of the test images, and all numbers.
+// userExists reports whether the fake images know user, which has the form "name" or "name:group". They know root,
+// nobody and every numeric id.
 func userExists(user string) bool {
 	name, group, _ := strings.Cut(user, ":")
 	for _, part := range []string{name, group} {

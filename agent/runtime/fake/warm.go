@@ -10,21 +10,23 @@ import (
 	"ecs/internal/task"
 )
 
-// warmState belongs to a container that was started before it had an attempt.
+// warmState is the extra state of a warm container. Such a container starts without an attempt, and Bind assigns one to
+// it later.
 type warmState struct {
-	gone chan struct{} // closed when the container can't be bound any more
-	by   *process      // the process that made it, until it is bound; guarded by the engine's lock
+	gone chan struct{} // gone is closed when the container can no longer take an attempt.
+	// by is the agent process that started the container, or nil after Bind or Remove. The engine's lock guards it.
+	by *process
 
 	mu    sync.Mutex
-	left  bool // gone is closed
-	used  bool // by a Bind, successful or not, or by Remove
-	bound bool // it has an attempt
+	left  bool // left is true once the channel gone has been closed.
+	used  bool // used is true once Bind or Remove has been called, even if Bind failed.
+	bound bool // bound is true once Bind has assigned an attempt.
 	dead  bool
 	lease time.Duration
-	fence *time.Timer // for the lease; nil: none
+	fence *time.Timer // fence ends the container before its lease expires. It is nil without a lease.
 }
 
-// warmContainer implements runtime.WarmContainer for one process of its agent.
+// warmContainer implements runtime.WarmContainer. It is the handle of the agent process that started the container.
 type warmContainer struct {
 	view
 	c *container
@@ -47,8 +49,8 @@ func (v view) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmCo
 	return warmContainer{v, c}, nil
 }
 
-// warmFor reports whether the container is warm and was made by that process. The
-// engine's lock is held.
+// warmFor reports whether c is a warm container that the agent process p has started and not yet used. The caller must
+// hold the engine's lock.
 func (c *container) warmFor(p *process) bool { return c.warm != nil && p != nil && c.warm.by == p }
 
 func (b *warmState) markGone() {
@@ -67,7 +69,7 @@ func (b *warmState) markGoneLocked() {
 	}
 }
 
-// end ends the container from outside. An attempt then fails to start in it.
+// end simulates the death of the warm container. An attempt then fails to start in it.
 func (b *warmState) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,7 +83,8 @@ func (b *warmState) alive() bool {
 	return !b.dead
 }
 
-// renew moves the end of the lease. The container ends before it by itself.
+// renew extends the warm container's lease until end. Without another renewal, a timer ends the container shortly
+// before that time (task.FenceAhead).
 func (b *warmState) renew(e *Engine, end time.Duration) {
 	now := e.Now()
 	b.mu.Lock()
@@ -159,7 +162,7 @@ func (p warmContainer) Remove(ctx context.Context) error {
 		return nil
 	}
 	p.e.mu.Lock()
-	b.by = nil // from now on Reap may remove it too
+	b.by = nil // Reap skips the warm containers that an agent process holds. It may now remove this one.
 	p.e.mu.Unlock()
 	return p.handle(p.c).Remove(ctx)
 }
@@ -167,8 +170,8 @@ func (p warmContainer) Remove(ctx context.Context) error {
 // WarmCount returns how many warm containers the node has.
 func (e *Engine) WarmCount(node string) int { return len(e.waiting(node)) }
 
-// KillWarm ends all warm containers of the node like another client of the engine,
-// including those that are bound but not started.
+// KillWarm kills all warm containers of the node, as `docker kill` would. That includes those that have been assigned
+// an attempt whose program has not started yet.
 func (e *Engine) KillWarm(node string) {
 	for _, c := range e.waiting(node) {
 		c.warm.end()

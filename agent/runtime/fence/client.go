@@ -118,8 +118,8 @@ func (c *Client) ConfirmedDeadline(id string) time.Duration {
 // Renew postpones the deadline at which the fence process kills a container. It never blocks, and it ignores an unknown
 // id.
 //
-// The new deadline is normally sent with the next request or ping, at most pingEvery later. It is sent at once if the
-// last confirmed deadline is less than urgentWithin away. If there is no connection, it is sent after the client has
+// The new deadline is normally sent with the next request or ping, within a second. It is sent at once if the last
+// confirmed deadline is less than 3 s away (urgentWithin). If there is no connection, it is sent after the client has
 // reconnected.
 func (c *Client) Renew(id string, deadline time.Duration) {
 	if c == nil {
@@ -331,7 +331,8 @@ func (c *Client) handleResendResultLocked(e Entry, err error) {
 		// The entry's deadline has passed or its processes were killed, so there is nothing left to renew.
 		delete(c.mu.entries, e.ID)
 	} else if entry := c.mu.entries[e.ID]; entry != nil {
-		// Retry later instead of immediately, by way of a renewal:
+		// The fence has refused the entry for another reason. Marking the entry for renewal makes the client resend it
+		// a little later, instead of immediately:
 		//  1. The entry's deadline goes out with the next renewals.
 		//  2. The fence process does not have the entry, so it lists the id in response.Lost.
 		//  3. handleResponse resends the entry.

@@ -29,6 +29,7 @@
 //
 // This also applies when a task starts in a warm container. The fence confirmed a deadline while the container was
 // waiting for a task, so the program may start before the fence knows the task's deadline. After a crash, the fence may
-// then kill the program up to 6 s before its lease expires, but never in the program's first 2 s. These bounds follow
-// from fenceLag and fencedFor in package container.
+// then kill the program up to 6 s before its lease expires, but never in the program's first 2 s. Package container
+// ensures both bounds: before it starts the program, it waits for a new confirmation if the confirmed deadline is too
+// early (see updateFence there).
 package fence

@@ -192,7 +192,7 @@ func (s *Server) sweepFiles() {
 		}
 		s.mu.Lock()
 		current := s.mu.entries[e.ID]
-		// If the entry's processes are being killed, keepKilling removes the entry instead.
+		// If a kill has started, leave the entry. The goroutine that does the kill (keepKilling) removes it.
 		drop := current != nil && !current.killStarted
 		if drop {
 			delete(s.mu.entries, e.ID)

@@ -19,7 +19,8 @@ import (
 const (
 	// defaultParent is the default parent of a container's cgroup.
 	defaultParent = "/ecs"
-	// parentFile is a file in the container's directory that names the parent cgroup, unless that is defaultParent.
+	// parentFile is a file in the container's directory that holds the path of the parent cgroup. A container with the
+	// default parent has no such file.
 	parentFile = "cgroup-parent"
 	pidFile    = "pid"
 )

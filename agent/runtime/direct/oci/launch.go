@@ -114,8 +114,8 @@ func (c *Container) prepare(forCrun bool) error {
 		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
 	}
 	if c.image.Resumed {
-		// A resumed sandbox skips makeVolumes. Its saved files already include the volumes' directories, unless the
-		// sandbox has deleted or replaced them.
+		// Do not create the volumes' directories for a resumed sandbox. They are already among its saved files. If the
+		// sandbox has deleted or replaced one, that change must be kept.
 		return moveAccountFilesAside(c.path(rootDir))
 	}
 	return c.image.makeVolumes(c.path(rootDir))

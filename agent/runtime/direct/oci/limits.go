@@ -64,8 +64,8 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits returns an Unsupported error unless withLimits sets limits in the same way as Docker. c is a
-// configuration that Docker has generated from the original limits, so applying those limits again must change nothing.
+// checkLimits checks that withLimits sets resource limits in the same way as Docker, and returns an Unsupported error
+// if not. Docker has generated c from the limits in original, so applying those limits to c again must change nothing.
 func (c *config) checkLimits(original Limits) error {
 	ours := c.withLimits(original)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {

@@ -29,7 +29,8 @@ const (
 type Image struct {
 	Layers  overlaymount.Layers
 	Volumes []string // Volumes lists the image's VOLUME paths. They are created as directories, not mounted.
-	// Resumed is true if the image holds the saved files of a sandbox, which may have deleted or replaced any of them.
+	// Resumed is true if the image holds the saved files of a sandbox. The sandbox may have deleted or replaced any
+	// file, even /etc/passwd or a volume's directory.
 	Resumed bool
 }
 
@@ -52,7 +53,8 @@ func mount(l overlaymount.Layers, dir string) (*os.File, error) {
 		}
 	}
 	if _, err := os.Lstat(filepath.Join(dir, workDir, "index")); err == nil {
-		// An earlier mount may have put changed files into the index, so the index can't be turned off.
+		// This container was mounted with index=on before, so overlayfs may keep changes to hard-linked files in its
+		// index directory. Falling back to index=off would hide those changes.
 		return mountOnce(l, dir, "index=on")
 	}
 	return mountOnce(l, dir, "index=off")
@@ -80,8 +82,8 @@ func mountOnce(l overlaymount.Layers, dir, index string) (*os.File, error) {
 // reopenRoot opens the root file system of a container that an earlier agent process has started. It must be called
 // with c.mu held.
 //
-// Mounting the same directories as a read-only overlay would not work. A read-only overlay ignores overlayfs's index,
-// which holds the changes to hard-linked files.
+// If the container has ended, reopenRoot mounts its overlay again. That mount must be writable, although the agent only
+// reads from it. A read-only overlay ignores overlayfs's index, which holds the changes to hard-linked files.
 func (c *Container) reopenRoot() (root *os.File, err error) {
 	if c.init != nil {
 		root, err = c.init.openRoot()
@@ -133,17 +135,18 @@ func (i Image) makeVolumes(root string) error {
 	return nil
 }
 
-// moveAccountFilesAside renames /etc/passwd and /etc/group below root if they could prevent the container's start, as a
-// named pipe would. ecs-init moves them back later.
+// moveAccountFilesAside renames /etc/passwd and /etc/group below root if they could prevent the container's start. For
+// example, a named pipe at one of these paths would block the start forever. ecs-init moves the files back later.
 //
-// The paths need no protection from symbolic links, because /etc is a directory in the top layer of every image.
+// /etc can't be a symbolic link that leads out of root. Docker and the agent both put a layer on top of every image,
+// and /etc is a real directory in that layer.
 func moveAccountFilesAside(root string) error {
 	for _, name := range initwire.AccountFiles {
 		info, err := os.Lstat(root + name)
 		if err != nil || initwire.IsPlainAccountFile(info.Mode(), info.Size()) {
 			continue
 		}
-		// The sandbox may have created a file or directory with the new name.
+		// Clear the target of the rename, because the sandbox may have created a file or directory there.
 		if err := os.RemoveAll(root + initwire.Aside(name)); err != nil {
 			return err
 		}

@@ -13,18 +13,19 @@ import (
 
 const (
 	agentUnit = "ecs-agent.service"
-	// delegatedFile has the path of the cgroup of ecs-tasks.service, for as long as that unit runs.
+	// delegatedFile is a file that contains the cgroup path of ecs-tasks.service while that systemd unit runs. The
+	// containers' cgroups are created below that path.
 	delegatedFile = "/run/ecs-tasks/cgroup"
 )
 
-// underAgentUnit reports whether this process belongs to the packaged unit.
+// underAgentUnit reports whether this process runs in the systemd unit ecs-agent.service.
 var underAgentUnit = sync.OnceValue(func() bool {
-	groups, _ := os.ReadFile("/proc/self/cgroup") // without it there is no systemd either
+	groups, _ := os.ReadFile("/proc/self/cgroup") // A machine without this file has no systemd either.
 	return strings.Contains(string(groups), "/"+agentUnit+"\n")
 })
 
-// cgroupParent returns the path of the cgroup below which new containers are made, unless the engine has
-// the setting cgroup-parent. It is called for every container. The error is an Unsupported.
+// cgroupParent returns the path of the parent cgroup for new containers. It is called for each new container, unless
+// the operator has set Docker's cgroup-parent, which takes precedence. Any error has the type Unsupported.
 func cgroupParent() (string, error) {
 	if !underAgentUnit() {
 		return defaultParent, nil
@@ -32,8 +33,8 @@ func cgroupParent() (string, error) {
 	return delegatedCgroup(delegatedFile)
 }
 
-// delegatedCgroup returns the cgroup that a file names. A service may make cgroups only where systemd has
-// delegated that, so there is no other place to fall back to.
+// delegatedCgroup reads a cgroup's path from file, and fails if the file holds no complete path. There is no fallback,
+// because a systemd service may create cgroups only below a cgroup that systemd has delegated.
 func delegatedCgroup(file string) (string, error) {
 	text, _ := os.ReadFile(file)
 	if group, complete := strings.CutSuffix(string(text), "\n"); complete && path.IsAbs(group) {
@@ -42,14 +43,15 @@ func delegatedCgroup(file string) (string, error) {
 	return "", Unsupported("the service that holds the cgroups of tasks does not run: run `systemctl start ecs-tasks`")
 }
 
-// CheckParent returns an Unsupported if there is no cgroup for new containers at present. That can change
-// at any time.
+// CheckParent returns an Unsupported error if the parent cgroup for new containers is missing, because
+// ecs-tasks.service is not running. The answer can change at any time.
 func CheckParent() error {
 	_, err := cgroupParent()
 	return err
 }
 
-// CheckWritable returns an Unsupported if the agent's unit keeps it from making containers below dir.
+// CheckWritable returns an Unsupported error if dir is mounted read-only, so that the agent can't create containers in
+// it. The agent's systemd unit causes that if its ReadWritePaths do not cover dir.
 func CheckWritable(dir string) error {
 	if errors.Is(unix.Access(dir, unix.W_OK), unix.EROFS) {
 		return Unsupported(fmt.Sprintf("the agent may only read the engine's directory: run `systemctl edit ecs-agent`, "+
