@@ -38,7 +38,8 @@ func TestLostLeaseEndsEveryDefaultAttempt(t *testing.T) {
 			t.Errorf("got %v alive before the lease lapsed, want both", alive)
 		}
 		time.Sleep(task.Heartbeat + 100*time.Millisecond)
-		synctest.Wait() // init ends the program at the same moment
+		// The container's init ends the program just as the sleep above ends, so wait until it has done so.
+		synctest.Wait()
 		if alive := c.engine.alive(); !slices.Equal(alive, []task.AttemptID{long}) {
 			t.Errorf("got %v alive %s after contact was lost, want the long lease only", alive, fenced)
 		}
@@ -99,8 +100,8 @@ func TestAttemptLapsingDuringRegistrationVoidsIt(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		c.cutOff()
 		time.Sleep(task.DefaultLease)
-		// The agent reconnects at most 3.5 s after the repair and is welcomed 4.5 s
-		// later. The attempt lapses in between.
+		// Make the attempt's lease run out while the agent is registering. The network is repaired 4 s before the lease
+		// runs out. The agent sends its Hello within 3.5 s, and the leader takes another 4.5 s to answer.
 		c.settings(func() { c.slowWelcome = 4500 * time.Millisecond })
 		_, age := c.agent.lease.State()
 		time.Sleep(time.Minute - task.FenceAhead - age - 4*time.Second)
@@ -202,7 +203,9 @@ func TestStartWhoseTurnComesAfterTheLeaseStartsNothing(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
 		c.engine.fault("turn", func(context.Context) error {
-			c.pause(time.Minute) // the lease lapses before anything checks it
+			// Move the agent's clock forward while the container waits for its turn to start. The lease has then
+			// expired, but the agent has not noticed yet.
+			c.pause(time.Minute)
 			return nil
 		})
 		tok := c.assign("t1", command("sleep 1h"))
@@ -223,7 +226,7 @@ func TestStartIsTimedFromItsTurn(t *testing.T) {
 		tok := c.assign("t1", command("exit 3"))
 		time.Sleep(time.Second)
 		c.engine.slow("turn", 0)
-		for i := range 12 { // the queue moves
+		for i := range 12 { // Other tasks start normally while t1 still waits for its turn to start.
 			c.assign(fmt.Sprint("other", i), command("exit 0"))
 			time.Sleep(10 * time.Second)
 		}
@@ -254,7 +257,8 @@ func TestExpiredEpochEndsAttemptsAndRegistersAnew(t *testing.T) {
 	})
 }
 
-// slowRemovals is a log that takes a minute for the journal's complaint about a file that it can't remove.
+// slowRemovals is a log handler that makes a failed removal from the journal slow. When the journal logs the failure,
+// the handler blocks for a minute, and then signals seen.
 type slowRemovals struct {
 	slog.Handler
 	seen chan struct{}

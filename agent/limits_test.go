@@ -2,7 +2,7 @@ package agent
 
 import "time"
 
-// The tests of the whole agent expect these limits of the packages below it.
+// These constants repeat unexported limits of the agent's subpackages, for the tests that run a whole agent.
 const (
 	// Package runner:
 	runningAfter     = 500 * time.Millisecond

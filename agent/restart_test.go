@@ -97,7 +97,7 @@ func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 	for _, tc := range []struct {
 		phase      string
 		killAfter  time.Duration // killAfter is how long after the task's assignment the agent is killed.
-		reassigned bool          // reassigned is set if the kill comes before the program starts.
+		reassigned bool          // reassigned means that the program has not started, so the task is sent again.
 		noAcks     bool          // noAcks means that the leader acknowledges no results before the kill.
 	}{
 		{phase: "pulling", killAfter: pullFor / 2, reassigned: true},
@@ -197,8 +197,8 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 // A restarted agent deletes unneeded stdout and stderr files while it is still taking over the running attempts. It
 // must not delete a file that an attempt is about to reopen. The test uses many attempts to make that race likely.
 //
-// Each program prints more than its container buffers. A container sends its buffered output to the restarted agent
-// again, which could hide the loss of a file.
+// A container sends its buffered output to the restarted agent again, which could hide the loss of a file. So each
+// program prints more output than fits into that buffer.
 func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)

@@ -56,7 +56,7 @@ type Config struct {
 	Dir string
 	// Disk is asked to reserve disk space before each download. If it is nil, the disk is assumed to have enough space.
 	Disk *disk.Manager
-	// Dial replaces the network to registries in tests.
+	// Dial, if it is set, opens the connections to registries. Tests use it to avoid the real network.
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
 	Log     *slog.Logger
 	Metrics *metrics.Metrics

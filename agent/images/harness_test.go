@@ -37,14 +37,15 @@ func (s *store) Inspect(ctx context.Context, ref string) (runtime.NodeImage, err
 	return s.Store.Inspect(ctx, ref)
 }
 
-// bench is a registry, an image store and the Images between them.
+// bench is a test fixture. It holds the Images under test, a fake registry to pull from, and a fake engine's image
+// store to load into.
 type bench struct {
 	reg   *registry.Registry
 	host  string
 	close func() // ends the registry
 	store *store
 	log   *bytes.Buffer
-	dir   string // holds the files of Images in a synctest bubble
+	dir   string // dir is the Config.Dir of Images in tests that use synctest.
 	// dial connects to registries. It is read at each connection, so a test can replace it.
 	dial func(context.Context, string, string) (net.Conn, error)
 	// front, if it is set, gets the registry's requests, and may pass them on to reg.
@@ -128,7 +129,7 @@ func (b *bench) ensure(t *testing.T, owner, ref string, auth *task.RegistryAuth)
 	return b.Ensure(t.Context(), Request{Ref: ref, Owner: owner, Auth: auth, Task: "t"})
 }
 
-// mustEnsure expects the image with that digest.
+// mustEnsure requests the image ref, and checks that the result has the given digest.
 func (b *bench) mustEnsure(t *testing.T, owner, ref string, auth *task.RegistryAuth, digest string) {
 	t.Helper()
 	img, err := b.ensure(t, owner, ref, auth)
@@ -139,8 +140,8 @@ func (b *bench) mustEnsure(t *testing.T, owner, ref string, auth *task.RegistryA
 	}
 }
 
-// wantFailure expects a failure with that outcome, whose text contains every given word
-// and no password.
+// wantFailure checks that err is a *runtime.Failure with the outcome want. The error's text must contain every string
+// in says, and no password.
 func wantFailure(t *testing.T, err error, want task.Outcome, says ...string) {
 	t.Helper()
 	var f *runtime.Failure
@@ -158,7 +159,7 @@ func wantFailure(t *testing.T, err error, want task.Outcome, says ...string) {
 	}
 }
 
-// wantBlame expects the failure image_unavailable with that blame.
+// wantBlame is like wantFailure for the outcome image_unavailable. It also checks that the failure's Blame is want.
 func wantBlame(t *testing.T, err error, want task.Blame, says ...string) {
 	t.Helper()
 	wantFailure(t, err, task.ImageUnavailable, says...)

@@ -41,7 +41,8 @@ import (
 	"ecs/internal/task"
 )
 
-// cacheEntries limits the number of entries in each of this package's caches, because tasks choose the keys.
+// cacheEntries limits the number of entries in each of this package's caches. The keys come from tasks, for example as
+// image names, so the caches could otherwise grow without bound.
 const cacheEntries = 10_000
 
 // Provider is the part of *Images that other packages need to get images.
@@ -72,9 +73,10 @@ type Request struct {
 	// prewarm request).
 	Task task.ID
 	// IsRetry is true if this is not the task's first attempt. If the node already has the image, Ensure then checks
-	// whether the image's registry or object store is reachable, and sets runtime.Image.Offline if it is not. The
-	// outage may be why an earlier attempt failed on another node. Without Offline, the leader would see this node
-	// succeed and blame the other node.
+	// whether the image's registry or object store is reachable, and sets runtime.Image.Offline if it is not.
+	//
+	// Offline protects other nodes. An earlier attempt may have failed on another node because of the same outage. If
+	// this attempt succeeded without Offline, the leader would conclude that the other node is faulty.
 	IsRetry bool
 	// WaitLonger is true if several attempts of the task have already ended. Ensure then waits longer for a source that
 	// sends no data, because the source may just be slow.
@@ -89,11 +91,12 @@ type Request struct {
 	refusedBefore bool
 }
 
-// waiter returns the settings with which the request waits for a download or a permission check. Several requests can
-// share either of these.
+// waiter returns the settings with which the request waits for a download or a permission check. Each request has its
+// own settings, even if several requests wait for the same download or check.
 func (q Request) waiter() fetch.Waiter {
-	// An outage must not use up the pull timeout of a batch's item, however short that timeout is. So if the timeout
-	// passes while the image's source is down, BlamesSource reports the outage instead.
+	// A batch's item must not fail with pull_timed_out just because its registry or object store is down, however short
+	// its pull timeout is. If the timeout passes during an outage, BlamesSource makes the request return the outage's
+	// error instead of the timeout.
 	w := fetch.Waiter{Progress: q.Progress, Patience: fetch.Brief, BlamesSource: q.Task.IsItem()}
 	if q.Task == "" {
 		w.Patience = fetch.Unlimited
@@ -111,7 +114,8 @@ func (q Request) order(ctx context.Context, direct Direct, name string) (fetch.O
 }
 
 // Images provides the images for a node's tasks. It is safe for concurrent use. Concurrent calls of Ensure may share
-// one background goroutine, for example for a download. Such a goroutine never outlives both Run and those calls.
+// one background goroutine, for example for a download. Once Run and those calls have all returned, that goroutine has
+// ended too.
 type Images struct {
 	cfg       Config
 	catalog   *cache.Catalog

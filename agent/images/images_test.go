@@ -41,8 +41,9 @@ func TestDenyLocalAsksTheRegistry(t *testing.T) {
 	wantFailure(t, err, task.ImageNotFound, ref, b.host)
 }
 
-// An image that the agent pulled for one caller has no tag that a task can name, so it is not local, even for
-// an agent that does not know about the pull.
+// Every task may run a local image, which is one that the engine has under the requested tag. An image that the agent
+// has pulled must not count as local, even after a restart in which the agent forgets the pull. That holds because the
+// image has no tag that a task can name.
 func TestAPulledImageIsCheckedForEveryCaller(t *testing.T) {
 	b := newBench(t, nil)
 	b.reg.RequireTokens(401)
@@ -136,7 +137,7 @@ func TestAPrivateImageOfOneCallerIsNotAnothers(t *testing.T) {
 		_, err = b.ensure(t, "a", ref, nil) // same owner, no password
 		wantFailure(t, err, task.ImageNotFound)
 	}
-	// Another owner with alice's password needs a check too.
+	// The agent must ask the registry again for another owner, even if that owner uses alice's credentials.
 	before := b.reg.Count("GET /token")
 	b.mustEnsure(t, "c", tag, alice, digest)
 	if got := b.reg.Count("GET /token") - before; got != 1 {

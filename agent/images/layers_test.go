@@ -184,8 +184,8 @@ func TestARedirectGetsNoLoginAndRevealsNothing(t *testing.T) {
 		t.Errorf("got %v, want nothing about that server", err)
 	}
 	works.Store(true)
-	// The download pauses before it retries. A request for a task would fail during the pause, so this request has no
-	// task, which makes it wait for the retry.
+	// The failed download pauses before it retries. If Request.Task were set, Ensure would fail during that pause.
+	// Without a task, Ensure waits for the retry.
 	if got, err := b.Ensure(t.Context(), Request{Ref: ref, Owner: "alice", Auth: alice}); err != nil || got.Digest != digest {
 		t.Errorf("got %+v, %v, want the image", got, err)
 	}

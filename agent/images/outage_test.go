@@ -17,8 +17,9 @@ import (
 	"ecs/test/fake/registry"
 )
 
-// asTask asks for an image as the attempts of one task do: again after each outage, within a pull timeout of five
-// minutes. It returns the longest time for which one attempt has occupied the node.
+// asTask simulates the attempts of one task. It requests an image, and repeats the request whenever it fails because
+// the registry is down. All requests share a pull timeout of five minutes. asTask returns the duration of the longest
+// request.
 func (b *bench) asTask(t *testing.T, ref string) (longest time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -38,7 +39,8 @@ func (b *bench) asTask(t *testing.T, ref string) (longest time.Duration) {
 	}
 }
 
-// sendHalf sends the first half of the registry's response, and then waits until the client hangs up or for a time.
+// sendHalf sends the first half of the registry's response, waits for pause, and then sends the rest. It returns early
+// if the client hangs up.
 func (b *bench) sendHalf(w http.ResponseWriter, req *http.Request, pause time.Duration) {
 	whole := httptest.NewRecorder()
 	b.reg.ServeHTTP(whole, req)
@@ -129,7 +131,7 @@ func TestSlowRegistriesAreWaitedFor(t *testing.T) {
 	}
 }
 
-// isLarge reports whether a request is for the base layer of pushOnBase.
+// isLarge reports whether req is for a blob of more than 1 MiB, such as the base layer that pushOnBase pushes.
 func (b *bench) isLarge(req *http.Request) bool {
 	whole, got := req.Clone(req.Context()), httptest.NewRecorder()
 	whole.Header.Del("Range")
@@ -209,7 +211,7 @@ func TestAFailureOfDNSIsAnOutageUnlessTheNameNeverExisted(t *testing.T) {
 		_, err = b.ensure(t, "o", b.host+"/app:1", nil)
 		wantBlame(t, err, task.BlameSource, "DNS")
 
-		// The resolver asks the second name server after 5 s.
+		// A DNS lookup takes about 5 s if the first name server does not answer. The pull must tolerate that delay.
 		b.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			time.Sleep(4900 * time.Millisecond)
 			return working(ctx, network, address)

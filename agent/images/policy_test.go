@@ -10,7 +10,7 @@ import (
 	"ecs/test/fake/registry"
 )
 
-// with asks for an image with a pull policy, for the owner of the credentials.
+// with requests the image ref under the given pull policy. The task's owner is the user in auth, or "o" if auth is nil.
 func (b *bench) with(t *testing.T, policy task.PullPolicy, ref string, auth *task.RegistryAuth) (runtime.Image, error) {
 	owner := "o"
 	if auth != nil {
@@ -99,7 +99,9 @@ func TestNeverGivesNoPrivateImageToOthersAndDoesNotShowThatItIsThere(t *testing.
 		b.reg.AddUser("bob", bob.Password)
 		b.reg.Private("team/app", "alice")
 		ref, digest := b.host+"/team/app:1", b.push(t, "team/app", "1")
-		refusals := map[string]string{} // by reference, from before the node has the image
+		// refusals maps each reference to its first refusal, from before the node has the image. Every later refusal
+		// must have the same text.
+		refusals := map[string]string{}
 		refused := func(when string, callers ...*task.RegistryAuth) {
 			t.Helper()
 			for _, name := range []string{ref, b.host + "/team/app@" + digest} {

@@ -49,7 +49,8 @@ type cachedError struct {
 	expires time.Time
 }
 
-// pull downloads the image with a digest. The registry must already have confirmed that the request may use it.
+// pull downloads the image that has the given digest. The registry must already have confirmed that the request may use
+// the image.
 func (p *puller) pull(ctx context.Context, ref reference, digest string, q Request, order fetch.Order) (
 	runtime.NodeImage, error) {
 	engine, err := p.cfg.Store.PullSettings(ctx)
@@ -145,7 +146,8 @@ func explainDownload(t registry.Target, err error) error {
 		return t.Invalid(fmt.Sprintf("%v of %d GiB", unpack.ErrTooLarge, maxUnpacked>>30), nil)
 	case refused:
 		e := t.Invalid("the node's Docker Engine refuses it ("+registry.Clean(refusal.Reason)+")", nil)
-		e.Repairable = true // The engine does not say clearly whether it or the image is at fault.
+		// The fault may lie with the engine rather than the image, so assume that a later try may work.
+		e.Repairable = true
 		return e
 	}
 	return err

@@ -154,7 +154,8 @@ func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request
 	image, err := r.permitted(ctx, ref, q)
 	last, ran := r.lastRun.Get(ref.asked)
 	if !ran && errors.Is(err, runtime.ErrNoImage) {
-		last = r.catalog.LastDigest(ref.asked) // The agent may have restarted since.
+		// r.lastRun is empty after a restart of the agent, but the catalog is saved on the disk.
+		last = r.catalog.LastDigest(ref.asked)
 	}
 	if errors.Is(err, runtime.ErrNoImage) && last != "" {
 		// In the registry, the tag has moved to a newer image that this node does not have. Use the image that this

@@ -10,8 +10,8 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver returns a wrapper for files, which saves a container as a new image. id identifies the base image, from which
-// the container was started. The wrapper does two more things:
+// Saver wraps the argument files, a runtime.Saver that saves a container as a new image. id identifies the base image,
+// from which the container was started. The wrapper does two more things:
 //
 //   - It remembers the base image for the owner. When the owner runs the new image on this node, the node can then
 //     reuse the base image's layers instead of downloading them.

@@ -25,7 +25,7 @@ func TestARepairedTokenServiceIsUsed(t *testing.T) {
 				http.NotFound(w, req)
 				return
 			}
-			req.Host = "old.test" // The challenge names this host.
+			req.Host = "old.test" // The registry then names old.test as its token service in its 401 response.
 			b.reg.ServeHTTP(w, req)
 		})
 		_, err := b.ensure(t, "o", b.host+"/app:1", nil)

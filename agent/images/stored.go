@@ -75,7 +75,8 @@ func (s *storedImages) recipe(ctx context.Context, key task.ImageKey, digest str
 	}
 	r := fetch.Recipe{Digest: digest, Config: m.GetConfig()}
 	for _, l := range m.GetLayers() {
-		// Control nodes of earlier releases do not send the content digest (see runtime.Layer.Content).
+		// The content digest identifies the layer's files. Control nodes of earlier releases do not send it, so fall
+		// back on the digest of the uncompressed layer.
 		content := cmp.Or(l.GetContent(), l.GetDiffId())
 		r.Layers = append(r.Layers, fetch.Layer{
 			Wanted:   unpackstore.Wanted{Content: content, Blob: l.GetId()},

@@ -122,7 +122,7 @@ func (b *storedBench) restart() {
 func (b *storedBench) Manifest(_ context.Context, key string) (*ecsv1.ImageManifest, error) {
 	m := &ecsv1.ImageManifest{Config: b.config}
 	for id := range strings.SplitSeq(key, "") {
-		// The layers are too large to be downloaded in parallel.
+		// Each layer exceeds the size up to which layers are downloaded in parallel, so they arrive one by one.
 		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id,
 			Bytes: int64(len(largeLayer)), Unpacked: 1 << 30})
 		m.Layers[len(m.Layers)-1].Holes = b.holes[id]
@@ -322,8 +322,8 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		// Downloading the image "next" takes 4 seconds, and the request above had a time limit of only 2 seconds. The
-		// download must finish nevertheless, because the request below joins it.
+		// The download of "next" takes 4 seconds, which exceeds the 2-second limit of the request above. The request
+		// below joins that download, so the limit must no longer cancel it.
 		b.want("next", "next")
 		giveUp("stopped", time.Minute)
 		b.stop()
@@ -373,7 +373,9 @@ func TestAbandonedDownloadsDoNotDelayTheOwnersNextTask(t *testing.T) {
 		if err := b.get(b.t.Context(), "r"); err != nil || time.Since(began) > time.Second {
 			b.t.Errorf("got %v after %s, want the image after the second that its layer takes", err, time.Since(began))
 		}
-		b.after(time.Minute, "abcdef r") // Only the newer abandoned download was cancelled to let "r" start.
+		// The first two downloads lost their callers, but still took both of the owner's download slots. To let "r"
+		// start, the agent must have cancelled only the newer one, "uvwxyz".
+		b.after(time.Minute, "abcdef r")
 	})
 }
 

@@ -45,7 +45,7 @@ func bubble(t *testing.T, do func(t *testing.T, b *bench)) {
 	})
 }
 
-// restart replaces the Images of a bubble by one with the same files.
+// restart simulates a restart of the agent. It replaces b.Images with a new instance that uses the same directory.
 func (b *bench) restart(t *testing.T) {
 	if b.Images != nil {
 		b.Images.close()
@@ -99,7 +99,7 @@ func TestPermissionThatIsTakenBackEnds(t *testing.T) {
 		time.Sleep(PermissionTTL + time.Second)
 		_, err := b.ensure(t, "o", ref, alice)
 		wantFailure(t, err, task.ImageDenied)
-		// An outage does not restore it.
+		// An outage of the registry must not bring back the access that alice has lost.
 		b.close()
 		_, err = b.ensure(t, "o", ref, alice)
 		wantFailure(t, err, task.ImageUnavailable)
@@ -130,7 +130,7 @@ func TestAnOutageIsBridgedForAnHourAndForTheSameCallerOnly(t *testing.T) {
 		b.reg.Fail("", registry.None, 0)
 		b.mustEnsure(t, "o", ref, nil, digest)
 
-		// If the image was removed from the engine, an outage can't be bridged.
+		// Once the engine has lost the image, an earlier permission no longer helps during an outage of the registry.
 		b.reg.Fail("", registry.Broken, 0)
 		b.store.Prune()
 		time.Sleep(PermissionTTL)

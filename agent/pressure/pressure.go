@@ -49,9 +49,9 @@ func (g *Guard) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Add makes the Guard watch a running container until Remove is called. Every task is watched, even one that is not
-// overcommitted, because the Guard needs the total resource use of all tasks. Add returns nil if the container has no
-// cgroup on this machine, because the Guard then cannot find the container's processes.
+// Add makes the Guard watch a running container until Remove is called. The Guard needs the total resource use of all
+// tasks, so it also watches tasks that cannot exceed their reservations. Add returns nil if the container has no cgroup
+// on this machine, because the Guard then cannot find the container's processes.
 func (g *Guard) Add(c runtime.Container, owner string, spec *task.Spec, log *slog.Logger) *Task {
 	local, ok := c.(runtime.Local)
 	if !ok || local.Tenant().Cgroup() == "" {

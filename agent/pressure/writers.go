@@ -27,9 +27,9 @@ const (
 	signalTimeout = 5 * time.Second
 )
 
-// KillWriters implements disk.Sandbox. It kills the task's processes that have written the most to the disk. If all is
-// set, it kills every process except PID 1. It also does so in gVisor, which hides the individual processes from the
-// host.
+// KillWriters implements disk.Sandbox. It kills the task's processes that have written the most to the disk. It kills
+// every process except PID 1 if all is set, or if the task runs in gVisor, which hides the individual processes from
+// the host.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {

@@ -88,8 +88,8 @@ func (c *Catalog) Find(ctx context.Context, q Query) (runtime.NodeImage, error) 
 			return runtime.NodeImage{ID: image.ID, Platform: image.Platform}, nil
 		}
 	}
-	// The engine alone can't say whether a loaded image is usable, because its containerd image store shows a tag
-	// before the image is fully unpacked.
+	// Check the agent's own list before asking the engine. Docker's containerd image store shows a tag before the image
+	// is fully unpacked, so the tag alone does not prove that the image is usable.
 	if tag := c.engine.tag(q.Name); c.engine.use(tag, q) {
 		image, err := c.cfg.Engine.Inspect(ctx, tag)
 		if !errors.Is(err, runtime.ErrNoImage) {
@@ -100,7 +100,8 @@ func (c *Catalog) Find(ctx context.Context, q Query) (runtime.NodeImage, error) 
 	if q.Repository() == "" {
 		return runtime.NodeImage{}, runtime.ErrNoImage
 	}
-	// The engine has an image under this name only if it has pulled the image from this very repository.
+	// Look for an image that the engine has pulled itself. The engine knows the name repository@digest only if it has
+	// pulled the image from that repository. An owner with access to the repository may therefore use the image.
 	image, err := c.cfg.Engine.Inspect(ctx, q.Name)
 	if err == nil {
 		c.engine.usePulled(q, image)
@@ -136,16 +137,20 @@ type Image struct {
 
 // Layer is one layer of an Image. It is saved as JSON.
 type Layer struct {
-	// ID is the layer's directory if the agent has unpacked it. In the engine, it is the id in the object store for a
-	// stored image, and the digest of the uncompressed layer otherwise.
+	// ID depends on the kind of layer:
+	//   - For a layer that the agent has unpacked, it is the layer's directory.
+	//   - For a layer of a stored image in the engine, it is the layer's id in the object store.
+	//   - For any other layer in the engine, it is the digest of the uncompressed layer.
 	ID string `json:"id"`
 	// Bytes is the layer's size on the disk, which may be an estimate.
 	Bytes int64 `json:"bytes"`
-	// Zstd is true if a stored layer is compressed with zstd. Earlier releases loaded such layers uncompressed. The two
-	// forms have the same ID but different digests, so one cannot stand in for the other.
+	// Zstd is true if a stored layer is compressed with zstd. The engine may also have an uncompressed copy of such a
+	// layer, which an earlier release has loaded. That copy has the same ID but a different digest, so a layer is
+	// reused only if both ID and Zstd match.
 	Zstd bool `json:"zstd,omitempty"`
 	// Downloaded is true if the layer's bytes came from the image's own repository. Every owner with access to that
-	// repository may then use the layer. A manifest is no such proof, because it can name any layer.
+	// repository may then use the layer. It is not enough that a manifest in the repository lists the layer, because a
+	// manifest can list anyone's private layer.
 	Downloaded bool `json:"downloaded,omitempty"`
 }
 
@@ -176,8 +181,9 @@ func (c *Catalog) List(running map[string][]string) []Image {
 	return all
 }
 
-// isRunning reports whether a task uses an image. users maps each digest to the owners whose tasks use it. Owners share
-// an image from a registry, but each has its own copy of a stored image.
+// isRunning reports whether a task uses an image. users maps each digest to the owners whose tasks use it. For an image
+// from a registry, any owner's task counts, because all owners share one copy. For a stored image, only the tasks of
+// owner count, because each owner has a separate copy.
 func isRunning(users map[string][]string, name, digest, owner string) bool {
 	if _, _, fromRegistry := splitName(name); fromRegistry {
 		return len(users[digest]) > 0
@@ -185,9 +191,9 @@ func isRunning(users map[string][]string, name, digest, owner string) bool {
 	return slices.Contains(users[digest], owner)
 }
 
-// Refs returns the references of the usable images, and a task.StoredLayerRef for each layer that an owner need not
-// download again. The leader uses them to place tasks. The agent also removes the warm containers of an image that
-// disappears from this list.
+// Refs returns the references of the usable images. It also returns one entry for each pair of an owner and a layer
+// that this owner need not download again. The leader uses the list to place tasks. The agent also removes the warm
+// containers of an image that disappears from the list.
 func (c *Catalog) Refs() (all []string) {
 	for _, image := range c.List(nil) {
 		if image.Usable && !image.Deleted {
@@ -222,12 +228,13 @@ func (c *Catalog) LastDigest(ref string) (digest string) {
 }
 
 // remove removes an image from the node and from the Catalog. It first calls release with the image's id. It returns
-// runtime.ErrImageInUse if a container uses the image. If the image is already gone, or now belongs to the operator,
-// remove only drops the entry and returns false.
+// runtime.ErrImageInUse if a container uses the image. If the image is already gone, or if the operator has tagged it
+// in order to keep it, remove only drops the Catalog's entry and returns false.
 func (c *Catalog) remove(ctx context.Context, image Image, release func(id string)) (removed bool, _ error) {
 	if image.Unpacked {
 		release(image.Handle)
-		// The layers of a deleted image stay while the object store has them, because its next version may need them.
+		// If the image was deleted from the object store, keep those of its layers that the store still has. The
+		// image's next version may need them.
 		_, keepLayers := c.deleted.Load(image.Handle)
 		if err := c.cfg.Unpacked.Remove(image.Handle, keepLayers); err != nil {
 			return false, err
@@ -240,7 +247,8 @@ func (c *Catalog) remove(ctx context.Context, image Image, release func(id strin
 		found.ID = c.cfg.Damage.IDOf(image.Handle)
 		err = nil
 	}
-	// The engine gives an image that it pulls for the agent no tag. If it has one, the operator wants to keep it.
+	// The engine pulls images for the agent by digest, so they have no tag. If such an image has a tag, the operator
+	// has added the tag and wants to keep the image.
 	belongsToAgent := !found.Tagged || task.IsStoredImage(image.Handle)
 	if err == nil && belongsToAgent {
 		release(found.ID)

@@ -59,8 +59,8 @@ func sizeOf(images []Image) (total int64) {
 				chainNumbers[current] = number
 				total += l.Bytes
 			}
-			// An absolute path as ID means that the agent has unpacked the layer itself. Images share such a layer even
-			// if their lower layers differ, so it does not become part of the next layer's chain.
+			// Only layers in the engine form chains. A layer whose ID is an absolute path was unpacked by the agent
+			// itself. Images share such a layer even if their lower layers differ, so its ID alone identifies it.
 			if !filepath.IsAbs(l.ID) {
 				current.parent = chainNumbers[current]
 			}

@@ -42,9 +42,11 @@ type entry struct {
 	Gone     time.Time `json:"gone,omitzero"`
 	Complete bool      `json:"complete"`
 	Foreign  bool      `json:"foreign,omitempty"`
-	// Contents lists the content digests of a stored image's layers. The leader uses them to place tasks.
+	// Contents lists a digest of the files in each layer of a stored image. The leader uses these digests to find the
+	// nodes that already have the layers for a task.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed is the value of Reuse.Borrowed with which a stored image was loaded.
+	// Borrowed lists the lowest layers of a stored image whose compressed form the engine may lack. Each element is the
+	// digest by which the engine knows the layer. It is copied from Reuse.Borrowed when the load ends.
 	Borrowed []string `json:"borrowed,omitempty"`
 	// fetching counts the loads and pulls of the image that are in progress.
 	fetching int
@@ -58,8 +60,8 @@ func (e *engineImages) tag(name string) string {
 	return e.repository + ":" + name
 }
 
-// use records that a task asks for a loaded image. It returns false if the image is not complete, or has a layer that
-// may be another owner's private one.
+// use records that a task asks for a loaded image. It returns false if the image is not complete, or if the task's
+// owner has not yet proved its access to all of the image's layers.
 func (e *engineImages) use(tag string, q Query) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -78,7 +80,8 @@ func (image *entry) usableLayers(q Query) int {
 	case fromRegistry != (q.Repository() != ""):
 		return 0
 	case !fromRegistry:
-		// The ids of stored layers are random, and the control nodes reveal them only to the image's owner.
+		// Knowing the id of a stored layer proves access to the layer. The ids are random, and the control nodes reveal
+		// them only to the image's owner.
 		return len(image.Layers)
 	case slices.Contains(image.Entitled, q.Owner):
 		return len(image.Layers)
@@ -109,7 +112,7 @@ func (e *engineImages) usePulled(q Query, found runtime.NodeImage) {
 		image = &entry{Name: q.Name, Foreign: true}
 		e.entries[q.Name] = image
 	}
-	// The engine does not tell the sizes of single layers, so the whole image counts as one.
+	// The engine reports only the image's total size, so record the whole image as a single layer.
 	image.Layers = []Layer{{ID: found.ID, Bytes: max(1, found.Bytes)}}
 	image.Complete = true
 	image.touch(q.Ref)

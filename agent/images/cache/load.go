@@ -13,8 +13,8 @@ import (
 type Reuse struct {
 	// Layers is the number of the image's lowest layers that the engine has, and that the owner may use.
 	Layers int
-	// Borrowed lists the reused layers that the engine got from another source, so that it may have them only in
-	// unpacked form. These are always the lowest layers. Each element is the digest by which the engine knows the
+	// Borrowed lists the reused layers whose compressed form the engine may lack, because it got the same files from
+	// another source. These are always the lowest layers. Each element is the digest by which the engine knows the
 	// uncompressed layer.
 	Borrowed []string
 }
@@ -24,8 +24,9 @@ type Load struct {
 	// Tag is the tag that the image must get.
 	Tag   string
 	Reuse Reuse
-	// OnlyVerify means that the engine has the whole image, but for other owners. The image must not be loaded again.
-	// The owner only has to download the layers above Reuse.Layers, as proof of access to them.
+	// OnlyVerify means that the engine already has the whole image, because other owners have loaded it. The image must
+	// not be loaded again. This owner still has to download the layers that Reuse does not cover, to prove that it has
+	// access to them.
 	OnlyVerify bool
 
 	images *engineImages
@@ -100,7 +101,8 @@ func (l *Load) sharedWith(other *entry) (n int) {
 	return n
 }
 
-// reuseFrom reuses the lowest layers of another image, if that saves more than l.Reuse does.
+// reuseFrom changes l.Reuse to the lowest layers that l's image shares with other. It does nothing if l.Reuse already
+// covers at least as many layers.
 func (l *Load) reuseFrom(other *entry) {
 	n := l.sharedWith(other)
 	if n <= l.Reuse.Layers {
@@ -112,7 +114,8 @@ func (l *Load) reuseFrom(other *entry) {
 		l.Reuse = Reuse{Layers: n, Borrowed: other.Borrowed[:min(n, len(other.Borrowed))]}
 		return
 	}
-	// Two registries may compress the same layer differently, so the layers count as borrowed.
+	// Two registries may compress the same layer differently. The engine may therefore lack the compressed form that
+	// this image names, so list every reused layer in Borrowed.
 	l.Reuse = Reuse{Layers: n}
 	for i := range n {
 		l.Reuse.Borrowed = append(l.Reuse.Borrowed, l.layers[i].ID)
@@ -145,8 +148,9 @@ func (l *Load) reusePulled(ctx context.Context, c *Catalog) {
 	}
 }
 
-// SaveIncomplete writes to the disk that the image is incomplete, and reports whether that has worked. Until then, the
-// file may still list an earlier copy of the image, which the engine no longer has, as complete.
+// SaveIncomplete saves the list of the engine's images, in which this image is marked as incomplete. It reports whether
+// the write has succeeded. Without this write, the list on the disk may still show the image as complete, from an
+// earlier copy that the engine no longer has.
 func (l *Load) SaveIncomplete() bool { return l.images.file.Write(&l.images.mu, l.images.entries) }
 
 // Overtaken reports whether a concurrent Load has finished loading the same image. If so, it sets OnlyVerify.
@@ -157,11 +161,14 @@ func (l *Load) Overtaken() bool {
 	return l.OnlyVerify
 }
 
-// End records the result of the Load. loaded is the image as the engine shows it, or nil if the load has failed. The
-// caller must have downloaded and verified all layers that l.Reuse does not cover. It may have lowered l.Reuse. For
-// a stored image, it must have extended Reuse.Borrowed to each layer that the engine now knows by another digest.
+// End records the result of the Load. loaded is the image as the engine shows it, or nil if the load has failed.
 //
-// After a failure, the entry stays as incomplete, because the engine may hold a part of the image.
+// For a successful load, the caller must have downloaded and verified all layers that l.Reuse does not cover. The
+// caller may have reduced l.Reuse to fewer layers. The engine may know a stored layer by a different digest than the
+// image states. In that case, l.Reuse.Borrowed must list the engine's digests from the lowest layer up to the last such
+// layer.
+//
+// After a failure, the image stays in the Catalog as incomplete, because the engine may hold a part of it.
 func (l *Load) End(loaded *runtime.NodeImage) {
 	e := l.images
 	defer e.file.WriteSoon(&e.mu, e.entries)

@@ -24,7 +24,8 @@ func (c *Collector) RemoveUseless(ctx context.Context) {
 	c.exclusively(ctx, func() {
 		for _, image := range c.list() {
 			unused := time.Since(image.Used)
-			// The engine may complete a pull after the agent has given up, so an incomplete pull is kept for idleAfter.
+			// The engine may still complete a pull after the agent has given up on it. So the entry of an incomplete
+			// pull stays for idleAfter. Without an entry, the agent would never remove an image that arrives late.
 			pending := !image.Unpacked && (image.InUse || image.Handle == image.Name && unused < idleAfter)
 			abandoned := image.Unpacked && image.Name == "" && unused > keepReplaced
 			if !image.Usable && !pending || abandoned {
@@ -106,8 +107,8 @@ func (c *Catalog) goneBlobs(ctx context.Context, stored []Image,
 // obsolete returns the tags of the stored images that should be removed from the engine. gone holds the ids of the
 // images and layers that were deleted from the object store.
 //
-// The engine deletes layers that belong to no image. So a deleted image stays for up to keepReplaced if it is the only
-// image here with a layer that a later image could reuse.
+// Removing an image from the engine also removes the layers that no other image uses. So obsolete spares an image in
+// gone for up to keepReplaced, if it is the only image here with a layer that a later image could reuse.
 func (e *engineImages) obsolete(gone map[string]bool) (tags []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

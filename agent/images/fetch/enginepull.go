@@ -20,7 +20,7 @@ const engineStall = 2 * outage.StalledFor
 
 // EnginePull describes an image that the engine has to pull itself.
 type EnginePull struct {
-	// Target is used for messages.
+	// Target supplies the names of the image and its registry for error messages.
 	Target registry.Target
 	// Auth is nil for an anonymous pull.
 	Auth *task.RegistryAuth
@@ -85,7 +85,8 @@ func (e *enginePuller) pull(ctx context.Context, name string, p EnginePull, prog
 	defer stall.Stop()
 
 	err := e.cfg.Engine.Pull(ctx, name, p.Auth, func(arrived, size int64) {
-		// The function progress may wait for disk space, which must not count as a silent registry.
+		// Suspend the detection of a stalled pull during this callback. The function progress may wait for disk space,
+		// and that delay is not the registry's fault.
 		stall.Stop()
 		defer stall.Reset(engineStall)
 		watched.Received()
@@ -118,7 +119,8 @@ func Reword(t registry.Target, err error) error {
 		return t.NotFound(f.Err)
 	case f.Outcome == task.ImageInvalid:
 		invalid := t.Invalid(f.Reason, f.Err)
-		invalid.Repairable = true // The engine does not tell a corrupt download from a broken image.
+		// The engine reports a corrupt download like a broken image, so assume that a later pull may work.
+		invalid.Repairable = true
 		return invalid
 	}
 	return t.Unavailable(f.Reason, f.Err)

@@ -1,9 +1,9 @@
-// Package fetch brings an image to the node, from any source and for either runtime.
+// Package fetch downloads images to the node, for containers that either the agent or Docker Engine starts.
 //
-// A source, which is a registry or the cluster's object store, describes the image as a Recipe. The Fetcher then waits
-// for a turn and for disk space, downloads the layers that the owner lacks, and verifies them. It either unpacks them
-// itself (unpack.go) or loads them into Docker Engine (load.go). The engine pulls an image itself only if the agent
-// can't reach the registry (enginepull.go).
+// A source, which is a registry or the cluster's object store, describes the image as a Recipe. The Fetcher waits until
+// its concurrency limit and the free disk space allow another download. It then downloads the layers that the owner
+// lacks, and verifies them. It either unpacks them itself (unpack.go) or loads them into Docker Engine (load.go). The
+// engine pulls an image itself only if the agent can't reach the registry (enginepull.go).
 package fetch
 
 import (
@@ -52,7 +52,8 @@ type Layer struct {
 	// Bytes is the compressed size, and Unpacked is the size on the disk. Both may be wrong for a layer from a
 	// registry.
 	Bytes, Unpacked int64
-	// Holes is how many more bytes than Unpacked a stored layer takes if the holes of its sparse files are filled.
+	// Holes is the total size in bytes of the holes in a stored layer's sparse files. If the holes are filled with
+	// zeros, the layer takes Unpacked + Holes bytes on the disk.
 	Holes int64
 	// TarBytes is the uncompressed size of a stored layer that is compressed with zstd. It is 0 for all other layers.
 	TarBytes int64
@@ -65,7 +66,8 @@ type Order struct {
 	// Caller identifies the credentials with which the image is read. Orders share a download only if they have the
 	// same owner and Caller, so one caller's credentials can't delay or fail another caller's download.
 	Caller string
-	// Task is the task that needs the image, or empty. LastResort is passed on as disk.Request.LastResort.
+	// Task is the task that needs the image, or empty. LastResort means that the task cannot go to another node, so the
+	// download waits for disk space as long as any may be freed.
 	Task       task.ID
 	LastResort bool
 }
@@ -126,8 +128,8 @@ func (f *Fetcher) Close() {
 	f.calls.Close()
 }
 
-// Fetch downloads an image and adds it to the Catalog. If the caller leaves, the download continues as described for
-// Calls.
+// Fetch downloads an image and adds it to the Catalog. If Fetch returns early, for example because ctx is cancelled,
+// the download continues in the background until the latest deadline of the callers that have asked for it.
 //
 // The error comes from the Source, from ctx, from the engine or from package disk, or it wraps ErrBadConfig,
 // unpack.ErrInvalid or unpack.ErrTooLarge. A *runtime.Failure means that the engine has refused the image.
@@ -148,7 +150,8 @@ func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, aga
 	if err != nil {
 		return runtime.NodeImage{}, 0, err
 	}
-	// A stored image may have been saved from a container on this node, whose base layers the engine still has.
+	// A stored image may have been saved from a container on this node. If the engine still has that container's base
+	// image, the base image's layers need not be downloaded.
 	var base runtime.Origin
 	if o.Repository() == "" {
 		base = f.cfg.Unpacked.Bases.FindShared(o.Owner, r.contents())
@@ -202,9 +205,11 @@ func (c *counter) Write(p []byte) (int, error) {
 
 // source returns the layer as package unpack reads it. The downloaded bytes are added to arrived.
 //
-// The control nodes have checked that a stored layer's Digest belongs to its files. A registry may lie about that, so
-// its layer is verified by DiffID. If checkDigest is set, Digest is checked too. That costs time, but shows whether the
-// server or the image is at fault.
+// A stored layer is verified by Digest, because the control nodes have checked that the compressed layer holds the
+// right files. A registry is not trusted in that way, so its layer is verified by DiffID, after decompression.
+//
+// If checkDigest is set, a registry's layer is also verified by Digest. That costs time, but shows whether the server
+// has sent wrong bytes or the image itself is broken.
 func (l Layer) source(arrived *counter, checkDigest bool) unpack.Source {
 	s := unpack.Source{Copy: func(ctx context.Context, to io.Writer) error {
 		return l.Copy(ctx, io.MultiWriter(to, arrived))

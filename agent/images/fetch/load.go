@@ -22,8 +22,9 @@ const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 // loader downloads images and loads them into Docker Engine, for containers that the engine starts. Its methods are
 // safe for concurrent use.
 //
-// The engine does not read a layer that it already has, even if that is another owner's private layer. So the loader
-// itself verifies each layer that the owner has not had before, and completes the archive only after that.
+// If an archive names a layer that the engine already has, the engine uses its own copy without reading the archive's.
+// An owner could thus get another owner's private layer just by naming its digest. So the loader itself verifies each
+// layer that is new to the owner, and writes the end of the archive only after that.
 type loader struct {
 	limits
 	cfg Config
@@ -51,8 +52,8 @@ type refusedError struct{ error }
 
 func (e refusedError) Unwrap() error { return e.error }
 
-// fetch loads an image into the engine. It returns the image and the number of downloaded bytes. base holds those of a
-// stored image's lowest layers that the engine has from another source.
+// fetch loads an image into the engine. It returns the image and the number of downloaded bytes. If a stored image was
+// built on a base image that the engine already has, base lists the layers that the two images share.
 func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin) (
 	image runtime.NodeImage, fetched int64, _ error) {
 	engine, err := l.cfg.Engine.PullSettings(ctx)
@@ -82,13 +83,15 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 	began := time.Now()
 	load := l.begin(ctx, o, r, base, engine.LayerDirs != "")
 	if load.Reuse.Layers > 0 && load.Reuse.Layers >= len(r.Layers)-1 {
-		// The engine lacks at most the top layer of this image, and images rarely share a top layer. So the images
-		// that wait for this one would gain little by waiting longer.
+		// Let the owner's other images with the same lowest layer start loading now. They wait in order to reuse this
+		// image's layers. But the engine already has all of those except perhaps the top one, which images rarely
+		// share.
 		unlockBase()
 	}
 	a := &archive{recipe: r, load: load, noZstd: engine.NoZstd, layerDirs: engine.LayerDirs}
-	// Owners may download the same image at once, so that none waits for another's credentials. Only the first one to
-	// finish creates the image, because a second load would replace it.
+	// Several owners may download the same image at once, so that a problem with one owner's credentials delays nobody
+	// else. Only the download that finishes first creates the image in the engine, because a second load would replace
+	// that image.
 	unlockTag := func() {}
 	defer func() { unlockTag() }()
 	a.mayComplete = func(ctx context.Context) error {
@@ -134,7 +137,8 @@ func (l *loader) begin(ctx context.Context, o Order, r Recipe, base runtime.Orig
 	return l.cfg.Catalog.BeginLoad(ctx, o.Query, layers, contents, base.DiffIDs)
 }
 
-// complete sends an archive to the engine, repeatedly if a corrected archive can help, and returns the loaded image.
+// complete sends an archive to the engine, and returns the loaded image. After an error that it can fix, such as a
+// wrong layer size in the manifest, it changes the archive and sends it again.
 func (l *loader) complete(ctx context.Context, o Order, job *Job, a *archive) (runtime.NodeImage, error) {
 	for {
 		err := l.reserveAndSend(ctx, o, job, a)
@@ -171,13 +175,15 @@ func (l *loader) reserveAndSend(ctx context.Context, o Order, job *Job, a *archi
 		total += layer.Bytes
 		needed += layer.Unpacked
 		if !a.needsStub(layer) {
-			// The engine fills the holes, and keeps the archive at least until it has unpacked the layers.
+			// This layer needs extra disk space for two reasons. The engine writes out the holes of sparse files as
+			// zeros. It also keeps the archive at least until it has unpacked the layers.
 			needed += layer.Holes + a.describe(layer).Size
 			filled += layer.Holes
 		}
 	}
 	if filled > api.MaxImageBytes {
-		// The leader avoids such a node, but the engine's settings may have changed since the agent has registered.
+		// The leader does not send such an image to a node that fills the holes of sparse files. But the engine's
+		// settings may have changed since the agent registered with the leader.
 		return errWouldFill
 	}
 	job.meter.Store(new(func() (int64, int64) { return min(a.arrived.Load(), total), total }))

@@ -49,7 +49,8 @@ type missingLayer struct {
 	lockName string
 	release  func()
 	done     atomic.Bool
-	// checkDigest makes the download also verify the digest of the compressed layer. See Layer.source.
+	// checkDigest makes the download also verify the digest of the compressed layer. For a corrupt layer, that shows
+	// whether the server has sent wrong bytes or the image itself is broken.
 	checkDigest bool
 }
 
@@ -188,7 +189,8 @@ type imageConfig struct {
 	} `json:"rootfs"`
 }
 
-// recordOf returns the record of an image whose layers are all in the agent's own store.
+// recordOf returns the record under which package unpackstore saves an image. The record assumes that the agent unpacks
+// every layer itself, and reuses none of Docker's.
 func recordOf(o Order, r Recipe) (record unpackstore.Record, _ error) {
 	var c imageConfig
 	if err := json.Unmarshal(r.Config, &c); err != nil {
