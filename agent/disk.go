@@ -48,6 +48,7 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 		Limit:     m.spec.Resources.Disk,
 		HasImage:  image.ID != "" || image.Digest != "",
 		Ended:     m.ended,
+		Adopted:   m.IsAdopted(),
 		Log:       m.Log(),
 		Kill: func(reason string) {
 			// The error is ignored: do fails only after the supervisor has stopped, and then no attempt is running.

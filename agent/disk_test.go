@@ -125,6 +125,17 @@ func TestAStartThatFailsOnAShortDiskBlamesTheDisk(t *testing.T) {
 	}
 }
 
+// The node has enough space to take tasks, but not enough for this task's image.
+func TestAnImageThatDoesNotFitBlamesTheDisk(t *testing.T) {
+	onDisk(t, 2*gib, func(c *cluster) {
+		spec := command("exit 0")
+		spec.Image = "too-large"
+		if r := c.result(c.assign("t", spec), time.Second).result; r.Blame != task.BlameDisk {
+			t.Errorf("got %+v, want the disk to be blamed", r)
+		}
+	})
+}
+
 func TestAProgramThatWritesNothingIsNotExamined(t *testing.T) {
 	onDisk(t, 50*gib, func(c *cluster) {
 		c.result(c.assign("t", command("sleep 4m")), 5*time.Minute)

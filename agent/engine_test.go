@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"ecs/agent/disk"
 	"ecs/agent/images"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
@@ -369,6 +370,8 @@ func (l *library) Ensure(ctx context.Context, r images.Request) (runtime.Image, 
 		return runtime.Image{}, fmt.Errorf("pull: %w", ctx.Err())
 	case "missing":
 		return runtime.Image{}, &runtime.Failure{Outcome: task.ImageNotFound, Reason: "no such image"}
+	case "too-large":
+		return runtime.Image{}, disk.ErrTryElsewhere
 	case "broken":
 		return runtime.Image{}, errors.New("the engine fell over")
 	}

@@ -167,10 +167,13 @@ func (s *State) tasksMayFree(r *ReservationState) bool {
 	return u.mustWaitForScans() || u.justifiesEvictionFor(r)
 }
 
-// otherTaskWillEnd reports whether some task will end by itself and free its space. The task that requested r does not
-// count. Nor does a running sandbox, because it may stay for days.
+// otherTaskWillEnd reports whether some task will end by itself and free its space while r waits.
 func (s *State) otherTaskWillEnd(r *ReservationState) bool {
-	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
-		return t.ID.Task != r.Task && t.HasImage && (!t.IsSandbox || t.ended())
-	})
+	return slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.willEndWhileWaiting(r) })
+}
+
+// willEndWhileWaiting reports whether t will end by itself and free its space while r waits. The task that requested r
+// will not. Nor will a running sandbox, because it may stay for days.
+func (t *Task) willEndWhileWaiting(r *ReservationState) bool {
+	return t.ID.Task != r.Task && t.HasImage && (!t.IsSandbox || t.ended())
 }

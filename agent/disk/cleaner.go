@@ -51,6 +51,7 @@ type cleaner struct {
 	running      Step
 	began        time.Time // began is when the running cleanup step began.
 	lastProgress time.Time
+	lastRemoval  time.Time
 
 	// partial is true if failed downloads may have left layers behind. It starts as true, because the agent's previous
 	// process may have left some.
@@ -65,9 +66,9 @@ type cleaner struct {
 	noIdleAt   time.Time
 }
 
-// state reports what the image cache may be able to free. lastRemoval is when a container was last removed. Removing a
-// container can leave its image unused, so a search for unused images is then worth repeating at once.
-func (c *cleaner) state(s Sample, lastRemoval time.Time) CacheState {
+// state reports what the image cache may be able to free. containerRemovedAt is when a container was last removed.
+// Removing a container can leave its image unused, so a search for unused images is then worth repeating at once.
+func (c *cleaner) state(s Sample, containerRemovedAt time.Time) CacheState {
 	now, timeout := time.Now(), cleanupTimeout
 	if s.below(levelCritical) {
 		timeout = criticalCleanupTimeout
@@ -78,10 +79,11 @@ func (c *cleaner) state(s Sample, lastRemoval time.Time) CacheState {
 	}
 	return CacheState{
 		Partial:      c.partial && !now.Before(c.dropAfter),
-		Unused:       now.Sub(c.noUnusedAt) > unusedPause || lastRemoval.After(c.searchedAt),
+		Unused:       now.Sub(c.noUnusedAt) > unusedPause || containerRemovedAt.After(c.searchedAt),
 		Idle:         now.Sub(c.noIdleAt) > idlePause,
 		Running:      c.running,
 		LastProgress: c.lastProgress,
+		LastRemoval:  c.lastRemoval,
 	}
 }
 
@@ -125,7 +127,8 @@ func (c *cleaner) finish(ok bool) {
 	case c.running == DropPartial:
 		c.dropAfter = time.Now().Add(dropRetryPause)
 	case ok:
-		c.lastProgress = time.Now()
+		c.lastRemoval = time.Now()
+		c.lastProgress = c.lastRemoval
 	case c.running == RemoveImage:
 		c.searchedAt = c.began
 		c.noUnusedAt = time.Now()

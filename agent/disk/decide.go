@@ -15,7 +15,9 @@ const (
 	releaseTimeout = 15 * time.Second
 	// removalTimeout is how long the removal of an ended task's files may take. After that time, Decide no longer
 	// expects their space to become free.
-	removalTimeout = 30 * time.Second
+	removalTimeout = 2 * time.Minute
+	// criticalRemovalTimeout replaces removalTimeout if the disk is about to be full.
+	criticalRemovalTimeout = 30 * time.Second
 	// recoveryTimeout is how long the disk must have had the minimum free space for a shortage to end. The shortage
 	// ends sooner if the free space rises well above the minimum, to levelRecovered.
 	recoveryTimeout = time.Minute
@@ -42,8 +44,14 @@ func Decide(s State) []Action {
 	if !freeing {
 		evictions = s.evictIfNeeded(unmet)
 	}
-	if reason := s.whyUnhealthy(len(evictions) > 0); reason != "" {
-		actions = append(actions, Action{Step: StopTakingTasks, Reason: reason})
+	// An eviction for a large reservation can be due while saves are still allowed their temporary copies. A cancelled
+	// save can be repeated, so the copies go first.
+	if cancellations := s.saveCancellations(); len(evictions) > 0 && len(cancellations) > 0 {
+		actions = append(actions, cancellations...)
+		evictions = nil
+	}
+	if reason, lacking := s.whyUnhealthy(len(evictions) > 0); reason != "" {
+		actions = append(actions, Action{Step: StopTakingTasks, Resource: lacking, Reason: reason})
 	}
 	// Choosing a task to evict requires the size of each task's files. Scanning them is slow, so it starts early, while
 	// space is still being freed in other ways.
@@ -70,14 +78,26 @@ func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 // revocations returns the actions that cancel downloads and saves before they use up the space that tasks need. An
 // upload of input files is never cancelled, because an upload reserves the space for each piece before writing it.
 func (s *State) revocations() (actions []Action) {
+	if s.below(levelLow) {
+		actions = s.saveCancellations()
+	}
+	if !s.below(levelDownloads) {
+		return actions
+	}
 	for i, r := range s.Reservations {
-		switch {
-		case !r.granted() || r.revoked():
-		case r.Kind == SaveCopy && s.below(levelLow):
-			actions = append(actions, Action{Step: RevokeSaveCopy, Index: i, Err: ErrNoSpace})
-		case r.Kind == Download && s.below(levelDownloads):
+		if r.Kind == Download && r.granted() && !r.revoked() {
 			overflow := &Overflow{Resource: s.scarcer(s.lack(s.at(levelDownloads))), Shared: s.runningDownloads() > 1}
 			actions = append(actions, Action{Step: RevokeDownload, Index: i, Err: overflow})
+		}
+	}
+	return actions
+}
+
+// saveCancellations returns the actions that would cancel every save that has a temporary copy on the disk.
+func (s *State) saveCancellations() (actions []Action) {
+	for i, r := range s.Reservations {
+		if r.Kind == SaveCopy && r.granted() && !r.revoked() {
+			actions = append(actions, Action{Step: RevokeSaveCopy, Index: i, Err: ErrNoSpace})
 		}
 	}
 	return actions
@@ -156,20 +176,20 @@ func (s *State) isFreeing(actions []Action) bool {
 
 // whyUnhealthy returns the reason why the node must accept no new tasks, or "" if it may accept them. The parameter
 // evicting is true if Decide has just decided to evict a task.
-func (s *State) whyUnhealthy(evicting bool) string {
+func (s *State) whyUnhealthy(evicting bool) (reason string, lacking Resource) {
 	needed := s.neededForTasks()
 	lack := s.lack(needed)
 	switch {
 	case lack.Bytes > 0:
 		return fmt.Sprintf("the disk with %s is nearly full: %s are free, and tasks need %s",
-			s.Dir, rounded(s.Free.Bytes), rounded(needed.Bytes))
+			s.Dir, rounded(s.Free.Bytes), rounded(needed.Bytes)), Bytes
 	case lack.Inodes > 0:
 		return fmt.Sprintf("the disk with %s has nearly no inodes left: %d are free, and tasks need %d",
-			s.Dir, s.Free.Inodes, needed.Inodes)
+			s.Dir, s.Free.Inodes, needed.Inodes), Inodes
 	case evicting || s.evictionIsRunning():
-		return "the disk with " + s.Dir + " has no space for an image or input files until a task has given way"
+		return "the disk with " + s.Dir + " has no space for an image or input files until a task has given way", Bytes
 	}
-	return ""
+	return "", Bytes
 }
 
 // evictionIsRunning reports whether the node is waiting for an evicted task to free its space. Either an evicted
@@ -181,7 +201,11 @@ func (s *State) evictionIsRunning() bool {
 }
 
 func (s *State) isBeingRemoved(t *Task) bool {
-	return t.ended() && s.Now.Sub(t.EndedAt) < removalTimeout
+	timeout := removalTimeout
+	if s.below(levelCritical) {
+		timeout = criticalRemovalTimeout
+	}
+	return t.ended() && s.Now.Sub(t.EndedAt) < timeout
 }
 
 // rounded prepares a size for use in a message. A size of 10 MiB or more is rounded down to whole MiB.

@@ -19,6 +19,9 @@
 //
 // A shortage ends when 1.5 times the minimum is free again, or when the minimum has been free for a minute.
 //
+// A task can also be evicted for another owner's reservation, if that owner uses less space and has no other node to go
+// to. Saves that use a temporary copy are cancelled first.
+//
 // To evict an ordinary task, the Manager ends it. To evict a sandbox, the Manager blocks its writes and gives it a
 // grace period for deleting files. The sandbox is ended only if the space is still needed after that period.
 //

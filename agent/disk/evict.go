@@ -10,6 +10,9 @@ const (
 	// scanTimeout limits how long the Manager waits for fresh scans of all tasks' files. After that time, it chooses
 	// the task to evict from the sizes known so far.
 	scanTimeout = 10 * time.Second
+	// slowScanTimeout replaces scanTimeout if the disk is not about to be full, and an unfinished scan could show that
+	// another owner uses the most space. Scanning millions of files takes minutes.
+	slowScanTimeout = 3 * time.Minute
 	// urgentScanTimeout replaces scanTimeout if the disk is about to be full and one owner occupies most of it.
 	urgentScanTimeout = 200 * time.Millisecond
 	// taskEndTimeout is how long a request for disk space waits for running tasks to finish by themselves. After that
@@ -40,14 +43,19 @@ func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
 	if s.isShort() {
 		u := s.usage(s.lack(s.neededForTasks()))
 		if u.tasksHaveFilledDisk() {
+			if !u.victimOwnsMoreThan(blameShare) {
+				// A small owner has to free only what is missing from the minimum. The shortage then ends by itself.
+				u.lack = s.lack(s.at(levelMinimum)).of(u.resource)
+			}
 			return u.evictVictim()
 		}
 	}
 	for _, r := range unmet {
-		if !s.mayEvictFor(r) {
+		if !r.LastResort {
 			continue
 		}
-		if u := s.usage(s.lack(s.neededFor(r))); u.justifiesEvictionFor(r) {
+		u := s.usage(s.lack(s.neededFor(r)))
+		if u.justifiesEvictionFor(r) && !u.waitingMayHelp(r) {
 			return u.evictVictim()
 		}
 	}
@@ -73,14 +81,27 @@ func (u usage) tasksHaveFilledDisk() bool {
 	}
 	// An owner whose tasks have written little can still fill a disk with images. Blame such an owner only if other
 	// owners have queued tasks that are waiting for this node.
-	owner := s.Tasks[u.victim].Owner
-	return s.othersWait(owner) && u.byOwner[owner] >= s.Size.times(blameShare).of(u.resource)
+	return s.othersWait(s.Tasks[u.victim].Owner) && u.victimOwnsMoreThan(blameShare)
 }
 
-// mayEvictFor reports whether running tasks may be evicted to free the space that r requests. That is allowed only if
-// the task that needs the space can't go to another node, and waiting is unlikely to free the space.
-func (s *State) mayEvictFor(r *ReservationState) bool {
-	return r.LastResort && (!s.otherTaskWillEnd(r) || s.timeWithoutProgress(r) > taskEndTimeout)
+// waitingMayHelp reports whether r should wait for other tasks to finish by themselves, instead of having a task
+// evicted now.
+func (u usage) waitingMayHelp(r *ReservationState) bool {
+	s := u.state
+	if !s.otherTaskWillEnd(r) || s.timeWithoutProgress(r) > taskEndTimeout {
+		return false
+	}
+	if !s.Tasks[u.victim].IsSandbox {
+		return true
+	}
+	// A sandbox does not finish by itself. So waiting helps only if the tasks that do finish will free enough.
+	var willBeFreed int64
+	for i := range s.Tasks {
+		if s.Tasks[i].willEndWhileWaiting(r) {
+			willBeFreed += u.byTask[i]
+		}
+	}
+	return willBeFreed >= u.lack
 }
 
 // justifiesEvictionFor reports whether it is fair to evict the chosen task, u.victim, so that r gets its space. It is
@@ -98,11 +119,11 @@ func (u usage) justifiesEvictionFor(r *ReservationState) bool {
 // evictVictim returns the actions that evict the chosen task. A sandbox is only blocked from writing until its grace
 // period runs out. Any other task is ended at once.
 //
-// evictVictim returns nil if running scans could change the choice, or if removing the containers of ended tasks will
-// free enough space.
+// evictVictim returns nil if running scans could change the choice, or if space is about to become free anyway.
 func (u usage) evictVictim() []Action {
 	s := u.state
-	if u.mustWaitForScans() || u.endedTasksFreeEnough() {
+	imageJustRemoved := s.Now.Sub(s.Cache.LastRemoval) < freeSpaceDelay
+	if imageJustRemoved || u.mustWaitForScans() || u.endedTasksFreeEnough() {
 		return nil
 	}
 	victim := &s.Tasks[u.victim]
@@ -116,11 +137,7 @@ func (u usage) evictVictim() []Action {
 // without them is often wrong, because the task with the most files takes the longest to scan.
 func (u usage) mustWaitForScans() bool {
 	s := u.state
-	timeout := scanTimeout
-	if s.below(levelCritical) && u.victimOwnsMostOfDisk() {
-		timeout = urgentScanTimeout
-	}
-	if !s.ScanningAllSince.IsZero() && s.Now.Sub(s.ScanningAllSince) >= timeout {
+	if s.hasScannedFor(u.scanWait()) {
 		return false
 	}
 	for i, t := range s.Tasks {
@@ -145,11 +162,30 @@ func (u usage) mustWaitForScans() bool {
 	return false
 }
 
-// victimOwnsMostOfDisk reports whether the owner of the task chosen for eviction occupies more than half of the disk.
-// In that case, no scan can reveal an owner who occupies more.
-func (u usage) victimOwnsMostOfDisk() bool {
+// scanWait returns how long an eviction may wait for scans, counted from when the scanning began.
+func (u usage) scanWait() time.Duration {
 	s := u.state
-	return u.victim >= 0 && u.byOwner[s.Tasks[u.victim].Owner] > s.Size.of(u.resource)/2
+	if u.victim < 0 {
+		return scanTimeout
+	}
+	critical := s.below(levelCritical)
+	// If one owner occupies more than half of the disk, no scan can reveal an owner who occupies more.
+	ownerIsCertain := u.victimOwnsMoreThan(1.0 / 2)
+	otherOwnerIsUnscanned := slices.ContainsFunc(s.Tasks, func(t Task) bool {
+		return t.SizeIsStale && t.Owner != s.Tasks[u.victim].Owner
+	})
+	switch {
+	case critical && ownerIsCertain:
+		return urgentScanTimeout
+	case !critical && !ownerIsCertain && otherOwnerIsUnscanned:
+		return slowScanTimeout
+	}
+	return scanTimeout
+}
+
+// hasScannedFor reports whether the Manager has been scanning the files of all tasks for at least the given time.
+func (s *State) hasScannedFor(d time.Duration) bool {
+	return !s.ScanningAllSince.IsZero() && s.Now.Sub(s.ScanningAllSince) >= d
 }
 
 // endedTasksFreeEnough reports whether removing the containers of ended tasks is likely to free enough disk space.
@@ -157,11 +193,13 @@ func (u usage) endedTasksFreeEnough() bool {
 	s := u.state
 	victimOwner := s.Tasks[u.victim].Owner
 	// A short task often ends before its files are scanned, so removing its container may free much more space than is
-	// known. If the victim's owner has such a task, assume that the removal frees enough.
-	for _, t := range s.Tasks {
-		if t.Owner == victimOwner && s.isBeingRemoved(&t) && t.MaxUnscanned.of(u.resource) > 0 {
-			return true
-		}
+	// known. If the victim's owner has such a task, assume that the removal frees enough. Stop assuming that after a
+	// while, or else a series of ending tasks would protect a task that keeps filling the disk.
+	mayFreeMore := slices.ContainsFunc(s.Tasks, func(t Task) bool {
+		return t.Owner == victimOwner && s.isBeingRemoved(&t) && t.MaxUnscanned.of(u.resource) > 0
+	})
+	if mayFreeMore && !s.hasScannedFor(scanTimeout) {
+		return true
 	}
 	most := u.byOwner[victimOwner]
 	var freed int64
@@ -196,7 +234,7 @@ func (s *State) hasGrace(sandbox *Task) bool {
 	// Even a sandbox without a grace period is blocked before it is ended. Blocking kills its writing processes, and so
 	// releases any deleted files that they hold open. That may free enough space.
 	if !sandbox.isBeingEvicted() || sandbox.AwaitsRescan {
-		return grace > 0 || s.ScanningAllSince.IsZero() || s.Now.Sub(s.ScanningAllSince) < minimumGrace
+		return grace > 0 || !s.hasScannedFor(minimumGrace)
 	}
 	return s.Now.Sub(sandbox.EvictionBegan) < grace
 }
@@ -246,5 +284,5 @@ func (u usage) whyEnded() string {
 			"%s of images, and %s that its tasks had written", rounded(images), rounded(written))
 	}
 	return fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team",
-		rounded(victim.Written.Bytes), rounded(written))
+		rounded(victim.Written.Bytes+s.inputOf(victim).Bytes), rounded(written))
 }

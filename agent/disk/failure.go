@@ -13,6 +13,7 @@ const failureWindow = time.Minute
 // Failure describes a program that has exited with an error.
 type Failure struct {
 	StartedAt time.Time
+	ExitedAt  time.Time
 	// SaysNoSpace is true if the program's output contains the error message for a full disk.
 	SaysNoSpace bool
 }
@@ -35,9 +36,8 @@ const (
 // history remembers when the disk that holds the containers was last low on space. The agent needs it to tell whether a
 // program has failed because of a full disk. By the time the program exits, the disk may have space again.
 type history struct {
-	lowAt   time.Time // lowAt is when the free space was last below levelLow.
-	shortAt time.Time // shortAt is when the disk last had less free space than tasks need.
-	fullAt  time.Time // fullAt is when the disk was last so full that writes probably failed.
+	lowAt  time.Time // lowAt is when the free space was last below levelLow.
+	fullAt time.Time // fullAt is when the disk was last so full that writes probably failed.
 
 	// lowest is the sample with the least free space since the free space fell below levelLow.
 	lowest Sample
@@ -76,9 +76,6 @@ func (h *history) record(s *State) {
 	maps.DeleteFunc(h.writers, func(_ task.AttemptID, w pastWriter) bool { return s.Now.Sub(w.seenAt) > failureWindow })
 
 	h.lowAt = s.Now
-	if s.isShort() {
-		h.shortAt = s.Now
-	}
 	if s.below(levelFull) {
 		h.fullAt = s.Now
 	}
@@ -93,8 +90,8 @@ func (h *history) lacking() Resource { return h.lowest.scarcer(h.lowest.lack(h.l
 //   - The disk was full shortly before the program exited.
 //   - The disk was low on space during the run, and the program printed a "no space" error. The disk may then have
 //     been full only briefly, between two samples.
-func (h *history) explains(f Failure, now time.Time) bool {
-	wasFull := h.fullAt.After(f.StartedAt) && now.Sub(h.fullAt) < failureWindow
+func (h *history) explains(f Failure) bool {
+	wasFull := h.fullAt.After(f.StartedAt) && f.ExitedAt.Sub(h.fullAt) < failureWindow
 	wasLow := h.lowAt.After(f.StartedAt)
 	return wasFull || wasLow && f.SaysNoSpace
 }
@@ -102,27 +99,22 @@ func (h *history) explains(f Failure, now time.Time) bool {
 // whoseFiles decides whether the disk was filled by the failed task's own files or by other files. If that is unclear,
 // it returns OthersFiles, which allows a retry. A needless retry does less harm than a task that fails for good.
 //
-// The failed task is at fault only if all of these hold:
+// The failed task is at fault only if both of these hold:
 //
-//   - Its owner's tasks have together written at least the fraction blameShare of the disk.
-//   - They have written more than the tasks of all other owners together.
+//   - Its owner's tasks have together written more than half of what was on the disk.
 //   - The failed task has written at least half as much as its owner's largest other task.
 func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
 	own := written.atLeast(h.writers[failed].written).of(r)
-	var ofOwner, ofOtherOwners, largestOfOwner int64
+	ofOwner, largestOfOwner := own, int64(0)
 	for id, w := range h.writers {
-		switch {
-		case id == failed:
-		case w.owner == owner:
+		if id != failed && w.owner == owner {
 			ofOwner += w.written.of(r)
 			largestOfOwner = max(largestOfOwner, w.written.of(r))
-		default:
-			ofOtherOwners += w.written.of(r)
 		}
 	}
-	ofOwner += own
-	ownerHasFilled := ofOwner >= h.lowest.Size.times(blameShare).of(r) && ofOwner > ofOtherOwners
+	used := h.lowest.Size.minus(h.lowest.Free).of(r)
+	ownerHasFilled := 2*ofOwner > used
 	if ownerHasFilled && 2*own >= largestOfOwner {
 		return OwnFiles
 	}

@@ -32,7 +32,7 @@ func TestWhoseFilesMadeAProgramFail(t *testing.T) {
 			failing.write(tt.own)
 			time.Sleep(tt.exitsAfter)
 			failing.exit()
-			if got, _ := n.Explain(n.t.Context(), failing.id(), failure); got != tt.want {
+			if got, _ := n.explain(failing, failure); got != tt.want {
 				t.Errorf("%s: got cause %d, want %d", name, got, tt.want)
 			}
 		})
@@ -46,7 +46,7 @@ func TestATaskIsNotChargedWithForeignFilesThatAppearWhileItRuns(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		n.with(func() { n.empty = 10 })
 		failing.exit()
-		if got, _ := n.Explain(n.t.Context(), failing.id(), failure); got != OthersFiles {
+		if got, _ := n.explain(failing, failure); got != OthersFiles {
 			t.Errorf("got cause %d, want the files of others", got)
 		}
 	})
@@ -64,7 +64,7 @@ func TestALongTaskIsNotChargedWithWhatOthersHaveWrittenAndDeleted(t *testing.T) 
 		neighbour.write(49_990)
 		neighbour.exit()
 		failing.exit()
-		if got, _ := n.Explain(n.t.Context(), failing.id(), failure); got != OthersFiles {
+		if got, _ := n.explain(failing, failure); got != OthersFiles {
 			t.Errorf("got cause %d, want the files of others", got)
 		}
 	})
@@ -78,7 +78,7 @@ func TestOnlyTheSmallTasksOfAnOwnerWhoHasFilledTheDiskAreRetried(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		for i, want := range map[int]Cause{1: OwnFiles, 2: OwnFiles, 3: OthersFiles} {
 			all[i].exit()
-			if got, _ := n.Explain(n.t.Context(), all[i].id(), failure); got != want {
+			if got, _ := n.explain(all[i], failure); got != want {
 				t.Errorf("program %d: got cause %d, want %d", i, got, want)
 			}
 		}
@@ -97,13 +97,61 @@ func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		failing.write(3000)
 		failing.exit()
-		cause, _ := n.Explain(n.t.Context(), failing.id(), failure)
+		cause, _ := n.explain(failing, failure)
 		time.Sleep(fastPause)
 		if cause != OthersFiles || !box.wasKilled() {
 			t.Errorf("got cause %d, and the sandbox was ended: %t", cause, box.wasKilled())
 		}
 		if !n.WasShortSince(n.t.Context(), failure.StartedAt) {
 			t.Error("the shortage is forgotten")
+		}
+	})
+}
+
+// Another owner's images take 85 % of the disk, and ann's task fails after it has written the rest.
+func TestATaskIsNotBlamedBesideTheImagesOfALargerOwner(t *testing.T) {
+	onNode(t, 15_000, func(n *testNode) {
+		failure, ann := Failure{StartedAt: time.Now()}, &program{owner: "ann"}
+		for _, image := range "abcdefghijklmnopqrstu" {
+			n.start(&program{owner: "hog", image: string(image), sandbox: true})
+		}
+		n.start(ann)
+		time.Sleep(2 * time.Second)
+		ann.write(15_000)
+		ann.exit()
+		if got, _ := n.explain(ann, failure); got != OthersFiles {
+			t.Errorf("got cause %d, want the files of others", got)
+		}
+	})
+}
+
+// Like many programs, ann's deletes its temporary files when it fails. That ends the shortage before the scan of the
+// hog's files has finished.
+func TestATaskThatCleansUpIsNotBlamedBesideALargerSandbox(t *testing.T) {
+	onNode(t, 100_000, func(n *testNode) {
+		failure := Failure{StartedAt: time.Now(), SaysNoSpace: true}
+		ann := &program{owner: "ann", perSecond: 500}
+		n.start(&program{owner: "hog", written: 85_000, sandbox: true, scanTakes: time.Minute}, ann)
+		time.Sleep(30*time.Second + 100*time.Millisecond) // The disk is full after 30 s.
+		n.with(func() { ann.perSecond = 0 })
+		ann.exit()
+		if got, _ := n.explain(ann, failure); got != OthersFiles {
+			t.Errorf("got cause %d, want the files of others", got)
+		}
+	})
+}
+
+// The agent asks for the cause only after it has collected the task's output files, which can take minutes.
+func TestAFailureIsJudgedByTheTimeOfTheExit(t *testing.T) {
+	onNode(t, 10, func(n *testNode) {
+		failure, ann := Failure{StartedAt: time.Now()}, &program{owner: "ann"}
+		n.start(ann)
+		time.Sleep(2 * time.Second)
+		failure.ExitedAt = time.Now()
+		n.with(func() { n.empty = 50_000 })
+		time.Sleep(2 * failureWindow)
+		if got, _ := n.Explain(n.t.Context(), ann.id(), failure); got != OthersFiles {
+			t.Errorf("got cause %d, want the files of others", got)
 		}
 	})
 }

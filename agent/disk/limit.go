@@ -187,7 +187,7 @@ func (e enforcer) endForEviction(t *tracked, why string) {
 
 func (e enforcer) end(t *tracked, why string) {
 	t.Log.Warn("ending a program because of what it has written",
-		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.scanner.free.Bytes)
+		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.scanner.disk.Free.Bytes)
 	t.endedAt = time.Now()
 	t.killed = true
 	// The task may have written more since its last scan, so add everything that was written to the disk since then.

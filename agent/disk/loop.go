@@ -41,7 +41,9 @@ type loop struct {
 	delays       delays
 	// shortages has an entry for each disk that has less free space than tasks need. The key is the device number.
 	shortages map[uint64]shortage
-	reported  health
+	// shortAt is the last time that one of the disks had less free space than tasks need.
+	shortAt  time.Time
+	reported problemKind // reported is the kind of problem that the agent was last told about.
 	// reporting is locked while Manager.DiskUse scans an attempt's files, so that only one such scan runs at a time.
 	reporting sync.Mutex
 }
@@ -52,11 +54,20 @@ type shortage struct {
 	belowMinimumAt time.Time // belowMinimumAt is when the free space was last below levelMinimum.
 }
 
-// health summarizes the state of the node's disks. The node is told about its disks only when this summary changes.
-type health struct {
-	unhealthy bool
-	// short is true if a disk has less free space than tasks need. The node can be unhealthy even if short is false,
-	// while it evicts a task to make space for an image or for input files.
+// problem describes why a disk makes the node unhealthy. The zero value means that the disk is fine.
+type problem struct {
+	kind problemKind
+	// reason is the message for users. It contains details that change all the time, such as the number of free bytes.
+	reason string
+}
+
+// problemKind is the part of a problem that lasts. The agent is told about a problem only when its kind changes.
+type problemKind struct {
+	exists  bool
+	device  uint64
+	lacking Resource
+	// short is true if the disk has less free space than tasks need. It is false if the node is unhealthy only because
+	// it evicts a task to make space for an image or for input files.
 	short bool
 }
 
@@ -130,14 +141,15 @@ func (l *loop) decide() {
 			r.respond(nil)
 		}
 	}
-	reason, pause := "", longestPause
+	var firstProblem problem
+	pause := longestPause
 	for _, v := range volumes {
 		var tasks []*tracked
 		if v.hasContainers {
 			l.scanner.observe(v.Sample)
 			tasks = l.trackTasks()
 		}
-		reason = cmp.Or(reason, l.decideFor(v, tasks))
+		firstProblem = cmp.Or(firstProblem, l.decideFor(v, tasks))
 		if v.hasContainers {
 			headroom := enforcer{&l.scanner}.enforceLimits(l.ctx)
 			l.scanner.startDueScans(l.ctx)
@@ -145,7 +157,7 @@ func (l *loop) decide() {
 		}
 		pause = min(pause, l.pauseFor(v))
 	}
-	l.setUnhealthy(reason)
+	l.report(firstProblem)
 	l.due = time.Now().Add(pause)
 	l.timer.Reset(pause)
 }
@@ -190,8 +202,8 @@ func (l *loop) find(id task.AttemptID) *tracked {
 }
 
 // decideFor calls Decide for one disk and carries out the actions. It returns why the node must stop taking tasks, or
-// "" if this disk gives no reason to stop.
-func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
+// the zero value if this disk gives no reason to stop.
+func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy problem) {
 	held := slices.DeleteFunc(slices.Clone(l.reservations), func(r *Reservation) bool { return !v.holds(r) })
 	s := l.stateOf(v, held, tasks)
 	actions := Decide(s)
@@ -218,7 +230,8 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy string) {
 			r.respond(a.Err)
 		case StopTakingTasks:
 			if v.decidesHealth {
-				unhealthy = a.Reason
+				kind := problemKind{exists: true, device: v.Device, lacking: a.Resource, short: s.isShort()}
+				unhealthy = problem{kind: kind, reason: a.Reason}
 			}
 		case BlockSandbox:
 			enforcer{&l.scanner}.blockForEviction(l.ctx, tasks[a.Index], a.Resource)
@@ -261,6 +274,7 @@ func (l *loop) recordShortage(s *State) {
 		delete(l.shortages, s.Device)
 		return
 	}
+	l.shortAt = s.Now
 	current := l.shortages[s.Device]
 	if !s.WasShort {
 		current.began = s.Now
@@ -271,18 +285,15 @@ func (l *loop) recordShortage(s *State) {
 	l.shortages[s.Device] = current
 }
 
-// setUnhealthy tells the agent why it must stop taking tasks. An empty reason means that the disks are fine.
-//
-// The reason is passed on only if the state of the disks has changed, not just a detail of the text such as the number
-// of free bytes. Each new text would cost a write to the cluster's Raft log.
-func (l *loop) setUnhealthy(reason string) {
-	now := health{unhealthy: reason != "", short: len(l.shortages) > 0}
-	if now == l.reported {
+// report tells the agent why it must stop taking tasks, or that the disks are fine again. It does not pass on a problem
+// whose message has changed only in its details, because each new message would cost a write to the cluster's Raft log.
+func (l *loop) report(p problem) {
+	if p.kind == l.reported {
 		return
 	}
-	l.reported = now
-	l.manager.cfg.Log.Warn("free disk space", "unfit", cmp.Or(reason, "no longer"))
-	l.node.SetUnhealthy(reason)
+	l.reported = p.kind
+	l.manager.cfg.Log.Warn("free disk space", "unfit", cmp.Or(p.reason, "no longer"))
+	l.node.SetUnhealthy(p.reason)
 }
 
 // pauseFor returns how long to wait before the free space of a disk is measured again.

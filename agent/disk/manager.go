@@ -118,13 +118,13 @@ func (m *Manager) setRemovalsNeeded(needed bool) {
 	}
 }
 
-// WasShortSince reports whether the containers' disk has been short of space at some point after the given time. Short
-// means that less was free than the node needs to take tasks.
+// WasShortSince reports whether one of the agent's disks has been short of space at some point after the given time.
+// Short means that less was free than the node needs to take tasks.
 func (m *Manager) WasShortSince(ctx context.Context, allSince time.Time) (short bool) {
 	// If m.do fails, the function below has not run, and short stays false.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()
-		short = !l.history.shortAt.Before(allSince)
+		short = !l.shortAt.Before(allSince)
 	})
 	return short
 }
@@ -136,13 +136,12 @@ func (m *Manager) WasShortSince(ctx context.Context, allSince time.Time) (short 
 // stay on the disk meanwhile, which is intended. Removing them could end the shortage before the Manager has found and
 // evicted the task that caused it.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
-	exitedAt := time.Now()
 	var failed *Attempt
 	// Errors from m.do are ignored. They mean that the agent is stopping or the task was cancelled, so the cause no
 	// longer matters.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()
-		if !l.history.explains(f, exitedAt) {
+		if !l.history.explains(f) {
 			return
 		}
 		if t := l.find(id); t != nil {

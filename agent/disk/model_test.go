@@ -96,7 +96,7 @@ func (m *model) addTask(number int, layers []Layer) {
 	t.ID = task.AttemptID{Task: task.ID(fmt.Sprint(number))}
 	t.Owner = modelOwners[r.IntN(len(modelOwners))]
 	t.HasImage = true
-	t.HasLimit = r.IntN(3) == 0
+	t.WithinLimit = r.IntN(3) == 0
 	t.IsSandbox = r.IntN(2) == 0
 	t.Layers = layers[r.IntN(len(layers)):][:r.IntN(2)]
 	t.scanTakes = time.Duration(r.IntN(5)) * time.Second

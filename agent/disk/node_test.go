@@ -62,19 +62,42 @@ const removalTakes = 4 * time.Second
 
 func onNode(t *testing.T, empty int64, test func(n *testNode)) {
 	t.Helper()
+	onChangedNode(t, empty, func(*testNode, *Config, *Node) {}, test)
+}
+
+// nodeChange replaces parts of a testNode before its Manager starts.
+type nodeChange func(*testNode, *Config, *Node)
+
+func onChangedNode(t *testing.T, empty int64, change nodeChange, test func(n *testNode)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n := &testNode{t: t, empty: empty}
-		n.Manager = New(Config{Measure: n.measure, Log: slog.New(slog.DiscardHandler)})
+		cfg := Config{Measure: n.measure, Log: slog.New(slog.DiscardHandler)}
 		node := Node{
 			EngineDirs:   func() (string, string) { return "/d", "/d" },
 			Attempts:     n.attempts,
 			Cache:        n,
 			SetUnhealthy: func(why string) { n.with(func() { n.unhealthy = why }) },
 		}
+		change(n, &cfg, &node)
+		n.Manager = New(cfg)
 		go n.Run(t.Context(), node) // synctest.Test waits for this goroutine to end.
 		synctest.Wait()
 		test(n)
 	})
+}
+
+// changeAttempts makes a node pass each attempt to edit before the Manager sees it.
+func changeAttempts(edit func(*Attempt)) nodeChange {
+	return func(n *testNode, _ *Config, node *Node) {
+		node.Attempts = func() (map[task.AttemptID]*Attempt, error) {
+			all, err := n.attempts()
+			for _, a := range all {
+				edit(a)
+			}
+			return all, err
+		}
+	}
 }
 
 func (n *testNode) with(do func()) {
@@ -91,6 +114,12 @@ func (n *testNode) start(all ...*program) {
 		}
 		n.programs = append(n.programs, all...)
 	})
+}
+
+// explain asks the Manager why a program has failed that has just exited.
+func (n *testNode) explain(p *program, f Failure) (Cause, Resource) {
+	f.ExitedAt = time.Now()
+	return n.Explain(n.t.Context(), p.id(), f)
 }
 
 func (n *testNode) isHealthy() (healthy bool) {

@@ -25,7 +25,8 @@ func runModels(t *testing.T, check func(m *model, s State, actions []Action, las
 			s := m.state()
 			actions := Decide(s)
 			quiet++
-			if len(s.Reservations) > 0 || s.evictionIsRunning() || s.Cache.Running != 0 {
+			recovering := s.isShort() && !s.below(levelMinimum)
+			if recovering || len(s.Reservations) > 0 || s.evictionIsRunning() || s.Cache.Running != 0 {
 				quiet = 0
 			}
 			last := m.now.After(end) || quiet > 2*int(scanTimeout.Seconds())

@@ -27,7 +27,7 @@ func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.
 			return
 		}
 		used = *cmp.Or(t.reported.last.Load(), new(runtime.Written(t.written)))
-		total = cmp.Or(t.Limit, used.Bytes+l.scanner.free.Bytes)
+		total = cmp.Or(t.Limit, used.Bytes+l.scanner.disk.Free.Bytes)
 		if t.isRunning() && t.reported.busy.CompareAndSwap(false, true) {
 			container := t.Container
 			l.workers.Go(func() { t.reported.refresh(l.ctx, container, &l.reporting) })

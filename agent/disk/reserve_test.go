@@ -104,7 +104,7 @@ func TestOnlyALargerOwnerGivesWayToAReservation(t *testing.T) {
 			}
 		})
 		n.wantAnswer(lastResort(download("ann", 2000)), nil, maxDelay+removalTakes)
-		time.Sleep(keepAfterRemoval + longestPause)
+		time.Sleep(freeSpaceDelay + longestPause)
 		if !box.wasKilled() || !n.isHealthy() {
 			t.Errorf("the sandbox was ended: %t, and the node says %q", box.wasKilled(), n.unhealthy)
 		}
@@ -153,5 +153,35 @@ func TestWithoutAMeasurableDiskEverythingIsGranted(t *testing.T) {
 	}
 	if s, ok := Measure("/"); !ok || s.Free.Bytes > s.Size.Bytes || s.Size.Bytes <= 0 {
 		t.Errorf("got %+v for the root's disk", s)
+	}
+}
+
+// Cat's image fits once the temporary copy of a save is deleted, so the hog's sandbox must be left alone.
+func TestASaveIsCancelledForAReservationBeforeASandboxIsEvicted(t *testing.T) {
+	onNode(t, 28_000, func(n *testNode) {
+		n.start(&program{owner: "hog", written: 20_000, sandbox: true})
+		deleteCopy := func(error) {
+			n.with(func() {
+				n.empty += 3000
+				n.events = append(n.events, "copy")
+			})
+		}
+		n.mustReserve(Request{Kind: SaveCopy, Need: Amount{Bytes: 3000 * mib}, Revoke: deleteCopy})
+		n.with(func() { n.empty -= 3000 })
+		n.wantAnswer(lastResort(download("cat", 5000)), nil, 0)
+		n.wantEvents("copy")
+	})
+}
+
+// An upload of input files waits only 20 s for space. That time must not be spent on waiting for a running task whose
+// end would free too little.
+func TestASandboxIsEvictedAtOnceUnlessOtherTasksWillFreeEnough(t *testing.T) {
+	for written, wantGrantAfter := range map[int64]time.Duration{1: 0, 2000: taskEndTimeout} {
+		onNode(t, 92_000+written, func(n *testNode) {
+			n.start(&program{owner: "hog", written: 90_000, sandbox: true}, &program{owner: "bob", written: written})
+			q := Request{Kind: Input, Dir: "/d", Owner: "ann", Task: "new", Need: Amount{Bytes: 2000 * mib}}
+			n.wantAnswer(lastResort(q), nil, wantGrantAfter+maxDelay+removalTakes)
+			n.wantEvents("kill hog")
+		})
 	}
 }

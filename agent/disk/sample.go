@@ -136,11 +136,14 @@ func (s Sample) has(wanted Amount) bool { return s.lack(wanted).isZero() }
 // below reports whether the free bytes or the free inodes are below the threshold l.
 func (s Sample) below(l level) bool { return !s.has(s.at(l)) }
 
-// couldHold reports whether an amount would fit if the disk were empty.
-func (s Sample) couldHold(a Amount) bool {
-	s.Free = s.Size
-	return s.has(a)
+// exceeds reports whether an amount is more than the given fraction of the disk's bytes or of its inodes.
+func (s Sample) exceeds(a Amount, fraction float64) bool {
+	s.Free = s.Size.times(fraction)
+	return !s.has(a)
 }
+
+// couldHold reports whether an amount would fit if the disk were empty.
+func (s Sample) couldHold(a Amount) bool { return !s.exceeds(a, 1) }
 
 // inBytes converts a number of inodes to bytes, so that the two can be compared. For example, 1 % of the disk's inodes
 // becomes 1 % of its bytes.

@@ -24,10 +24,9 @@ const (
 	rescanAfter = 30 * time.Second
 	// parallelScans is the maximum number of tasks whose files are scanned at the same time.
 	parallelScans = 4
-	// keepAfterRemoval is how long an attempt stays tracked after its container was removed. A file system may take a
-	// moment to report the freed space. If the attempt were forgotten at once, Decide would not know that space is
-	// about to be freed, and could evict another task needlessly.
-	keepAfterRemoval = 2 * time.Second
+	// freeSpaceDelay is how long a file system may take to report the space of deleted files as free. For this long,
+	// Decide still expects the space of a removed image or container. Otherwise it could evict a task needlessly.
+	freeSpaceDelay = 2 * time.Second
 )
 
 // Attempt describes an attempt whose container has not been removed yet.
@@ -45,20 +44,23 @@ type Attempt struct {
 	// downloaded the image and has added up the sizes of its files.
 	Layers []Layer
 	Ended  bool
+	// Adopted is true if the attempt has been running since before the agent restarted.
+	Adopted bool
 	// Kill ends the attempt because it takes too much disk space.
 	Kill func(reason string)
 	Log  *slog.Logger
 }
 
 // scanner tracks the size of each attempt's files. A scan is expensive, because it reads every directory that the task
-// has changed. So only tasks with a disk limit are scanned, unless Decide asks for the sizes of all tasks.
+// has changed. So all tasks are scanned only when Decide asks for their sizes. At other times, a task is scanned only
+// if it has a disk limit, or if its files may be large.
 type scanner struct {
 	attempts map[task.AttemptID]*tracked
 	results  chan scanResult
 	slots    chan struct{} // slots limits the parallel scans. It holds one entry for each running scan.
 	workers  *sync.WaitGroup
 
-	free  Amount // free is the disk's free space at the last sample.
+	disk  Sample // disk is the last sample of the disk that holds the containers.
 	short bool   // short is true while the disk has too little free space for the node to accept tasks.
 	// diskWrites estimates how much has been written to the whole disk so far. It adds up every decrease in free space
 	// between two samples, and never shrinks. If diskWrites grows by 1 GiB, no task can have written more than 1 GiB in
@@ -68,7 +70,7 @@ type scanner struct {
 	previousDiskWrites Amount
 
 	// allSince is when the scanner began to scan all tasks, which Decide requests when the disk is low on space. It is
-	// zero while only the tasks with a disk limit are scanned.
+	// zero at other times.
 	allSince time.Time
 	// lastRemoval is when the scanner last noticed that a container had been removed. The container's image may now be
 	// unused, so a change of this time triggers a new search for unused images.
@@ -129,8 +131,8 @@ type scanResult struct {
 // observe records the free space of the disk that holds the containers.
 func (sc *scanner) observe(s Sample) {
 	sc.previousDiskWrites = sc.diskWrites
-	sc.diskWrites = sc.diskWrites.plus(sc.free.minus(s.Free))
-	sc.free = s.Free
+	sc.diskWrites = sc.diskWrites.plus(sc.disk.Free.minus(s.Free))
+	sc.disk = s
 }
 
 // update replaces the list of tracked attempts. Attempts that were already on the list keep their measured sizes.
@@ -142,7 +144,7 @@ func (sc *scanner) update(attempts map[task.AttemptID]*Attempt) {
 		if t.removedAt.IsZero() {
 			sc.recordRemoval(t)
 		}
-		if t.written.isZero() || time.Since(t.removedAt) > keepAfterRemoval {
+		if t.written.isZero() || time.Since(t.removedAt) > freeSpaceDelay {
 			delete(sc.attempts, id)
 		}
 	}
@@ -151,7 +153,7 @@ func (sc *scanner) update(attempts map[task.AttemptID]*Attempt) {
 		if t == nil {
 			t = &tracked{id: id, scanLimit: firstScanLimit}
 			t.diskWritesAtStart = sc.previousDiskWrites
-			t.diskWritesAtScan = sc.diskWrites
+			t.diskWritesAtScan = t.diskWritesAtStart
 			sc.attempts[id] = t
 		}
 		t.Attempt = a
@@ -222,7 +224,7 @@ func (sc *scanner) describe(t *tracked) Task {
 	described := Task{
 		ID:            t.id,
 		Owner:         t.Owner,
-		HasLimit:      t.Limit > 0,
+		WithinLimit:   t.Limit > 0 && !t.exceedsLimit(),
 		HasImage:      t.HasImage,
 		IsSandbox:     t.Sandbox != nil,
 		Layers:        t.Layers,
@@ -252,14 +254,14 @@ func (sc *scanner) startDueScans(ctx context.Context) {
 
 func (sc *scanner) isDue(t *tracked) bool {
 	all := !sc.allSince.IsZero()
-	if all && sc.sizeIsStale(t) && time.Since(sc.allSince) < scanTimeout {
+	if all && sc.sizeIsStale(t) && time.Since(sc.allSince) < slowScanTimeout {
 		// Scan at once, without the usual pause. The disk is low on space, and a stale size could get the wrong task
 		// evicted.
 		return true
 	}
 	diskWrites := sc.diskWrites.minus(t.diskWritesAtScan)
 	switch {
-	case time.Now().Before(t.nextScan), t.Limit == 0 && !all:
+	case time.Now().Before(t.nextScan), t.Limit == 0 && !all && !sc.mayBeLarge(t):
 		return false
 	case all && !diskWrites.isZero():
 		return true
@@ -271,6 +273,15 @@ func (sc *scanner) isDue(t *tracked) bool {
 		return true
 	}
 	return time.Since(t.nextScan) > rescanAfter
+}
+
+// mayBeLarge reports whether an attempt's files could occupy more than the fraction blameShare of the disk. Such files
+// are scanned in advance, because there may be too many to scan when the disk is about to be full. A smaller task could
+// then be evicted in their place.
+func (sc *scanner) mayBeLarge(t *tracked) bool {
+	sizeIsUnknown := t.timedOut || t.Adopted && t.scannedAt.IsZero()
+	atMost := t.written.plus(sc.diskWrites.minus(t.diskWritesAtScan))
+	return sizeIsUnknown || sc.disk.exceeds(atMost, blameShare)
 }
 
 // start calls prepare and then scans the files of an attempt, both in the background. The caller must receive the

@@ -46,6 +46,8 @@ type CacheState struct {
 	Running Step
 	// LastProgress is the last time that an image was removed or a download ended.
 	LastProgress time.Time
+	// LastRemoval is the last time that an image was removed.
+	LastRemoval time.Time
 }
 
 // ReservationState is what Decide knows about a Reservation: the request, and when it was made, granted and revoked.
@@ -62,12 +64,12 @@ func (r *ReservationState) revoked() bool { return !r.RevokedAt.IsZero() }
 
 // Task is what Decide knows about one attempt and its disk use.
 type Task struct {
-	ID        task.AttemptID
-	Owner     string
-	HasLimit  bool // HasLimit is true if the task has a disk limit of its own.
-	HasImage  bool // HasImage is true once the task no longer waits for its image.
-	IsSandbox bool
-	Layers    []Layer // Layers lists the layers of the task's image.
+	ID          task.AttemptID
+	Owner       string
+	WithinLimit bool // WithinLimit is true if the task has a disk limit of its own, and does not exceed it.
+	HasImage    bool // HasImage is true once the task no longer waits for its image.
+	IsSandbox   bool
+	Layers      []Layer // Layers lists the layers of the task's image.
 
 	// Written is the size of the task's own files at their last scan.
 	Written Amount
@@ -139,7 +141,7 @@ type Action struct {
 	// Err is the error that the requester gets when a reservation is refused or revoked. It is nil for an Answer that
 	// grants the reservation.
 	Err error
-	// Resource says whether bytes or inodes are running out. It is set only for BlockSandbox.
+	// Resource says whether bytes or inodes are running out. It is set only for StopTakingTasks and BlockSandbox.
 	Resource Resource
 	// Reason explains the action to users. It is set only for StopTakingTasks and EndTask.
 	Reason string

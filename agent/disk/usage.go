@@ -13,9 +13,8 @@ const (
 	noticeableWrites level = 1.0 / 8
 )
 
-// blameShare is the fraction of the disk that an owner must use to be blamed for filling it. When the Manager decides
-// whether to evict a task, it counts the owner's files and images. When it decides whether a failed program has filled
-// the disk itself, it counts only the owner's files.
+// blameShare is the fraction of the disk that an owner's files and images must exceed for the owner to count as large.
+// A large owner is evicted more readily than a small one.
 const blameShare = 1.0 / 10
 
 // usage says how much of a disk each task and each owner occupies. All amounts are in bytes, or all are in inodes,
@@ -55,16 +54,29 @@ func (s *State) usage(lack Amount) usage {
 	}
 	for i := range s.Tasks {
 		t := &s.Tasks[i]
-		u.byTask[i] += t.Written.of(r)
+		files := t.Written.plus(s.inputOf(t)).of(r)
+		u.byTask[i] += files
 		if !t.ended() {
 			u.byOwner[t.Owner] += u.byTask[i]
-			u.writtenByOwner[t.Owner] += t.Written.of(r)
+			u.writtenByOwner[t.Owner] += files
 		} else if s.isBeingRemoved(t) {
 			u.endedByOwner[t.Owner] += u.byTask[i]
 		}
 	}
 	u.victim = u.chooseVictim()
 	return u
+}
+
+// inputOf returns how much space a task's input files take before its program has started. No scan sees them yet, so
+// their size is derived from the task's reservation.
+func (s *State) inputOf(t *Task) (total Amount) {
+	for _, r := range s.Reservations {
+		if r.Kind == Input && r.Task == t.ID.Task && r.granted() {
+			// The reservation is for the unpacked files. The tar from which they come takes as many bytes again.
+			total = total.plus(r.Need).plus(Amount{Bytes: r.Need.Bytes})
+		}
+	}
+	return total
 }
 
 // sharesOfImages returns how much image space is attributed to each task. The size of each layer is divided among the
@@ -98,14 +110,14 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 //
 // It first picks the owner who uses the most space. Among that owner's running tasks, it picks:
 //
-//  1. The largest task without a disk limit, if its size is at least noticeableWrites. Tasks with a limit are spared
-//     if possible, because they use only what they asked for.
-//  2. Otherwise the largest task, with or without a limit.
+//  1. The largest task that has no disk limit or exceeds its limit, if its size is at least noticeableWrites. Tasks
+//     within their limit are spared if possible, because they use only what they asked for.
+//  2. Otherwise the largest task of any kind.
 func (u usage) chooseVictim() int {
 	s := u.state
 	noticeable := s.at(noticeableWrites).of(u.resource)
 	unlimited := func(i int) int64 {
-		if s.Tasks[i].HasLimit || u.byTask[i] < noticeable {
+		if s.Tasks[i].WithinLimit || u.byTask[i] < noticeable {
 			return 0
 		}
 		return u.byTask[i]
@@ -138,4 +150,11 @@ func (u usage) mostWritten() (most int64) {
 		most = max(most, written)
 	}
 	return most
+}
+
+// victimOwnsMoreThan reports whether the owner of the task chosen for eviction occupies more than the given fraction of
+// the disk.
+func (u usage) victimOwnsMoreThan(fraction float64) bool {
+	s := u.state
+	return u.byOwner[s.Tasks[u.victim].Owner] > s.Size.times(fraction).of(u.resource)
 }

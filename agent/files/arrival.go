@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"sync"
 	"time"
 
@@ -60,8 +59,8 @@ type Arrival struct {
 	diskError bool
 	// storeFails means that the last upload failed with ErrStoreFails.
 	storeFails bool
-	// path is the path of the tar archive that holds the input files. It is "" until the archive has arrived.
-	path string
+	// tar is the archive that holds the input files. It is the zero value until the archive has arrived.
+	tar Tar
 }
 
 // NewArrival returns an Arrival for one attempt's input files. Uploads to it block until the attempt calls Await.
@@ -70,14 +69,14 @@ func NewArrival(space Space) *Arrival {
 		uploadSlot: make(chan struct{}, 1)}
 }
 
-// Close stops waiting for the files. It returns the path of their tar, or "" if the tar has not arrived.
-func (a *Arrival) Close() string {
+// Close stops waiting for the files. It returns their tar, or the zero value if the tar has not arrived.
+func (a *Arrival) Close() Tar {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !wait.IsClosed(a.done) {
 		close(a.done)
 	}
-	return a.path
+	return a.tar
 }
 
 // noteProgress restarts the silenceTimeout after which the attempt stops waiting for its files.
@@ -118,9 +117,9 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	if err := begin(); err != nil {
 		return err
 	}
-	path, err := Receive(ctx, dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits(), a.space)
-	if err == nil && !a.accept(path) {
-		err = errors.Join(ErrNotAwaited, os.Remove(path))
+	tar, err := Receive(ctx, dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits(), a.space)
+	if err == nil && !a.accept(tar) {
+		err = errors.Join(ErrNotAwaited, tar.Remove())
 	}
 	if err != nil && !errors.Is(err, ErrReplaced) && a.recordFailure(err) {
 		a.Close()
@@ -154,15 +153,15 @@ func describeFailure(err error) string {
 	return "they came only in part"
 }
 
-// accept hands the uploaded archive at path to the waiting attempt. It returns false if the attempt has stopped
+// accept hands the uploaded archive to the waiting attempt. It returns false if the attempt has stopped
 // waiting.
-func (a *Arrival) accept(path string) bool {
+func (a *Arrival) accept(tar Tar) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if wait.IsClosed(a.done) {
 		return false
 	}
-	a.path = path
+	a.tar = tar
 	close(a.done)
 	return true
 }
@@ -187,9 +186,9 @@ func (s *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Await waits for the task's input files, and returns the path of their tar archive. Calls of Receive block until Await
+// Await waits for the task's input files, and returns their tar archive. Calls of Receive block until Await
 // has been called. Await may be called only once.
-func (a *Arrival) Await(ctx context.Context) (path string, err error) {
+func (a *Arrival) Await(ctx context.Context) (Tar, error) {
 	a.noteProgress()
 	close(a.ready)
 	whole, silence := time.NewTimer(arrivalTimeout), time.NewTimer(silenceTimeout)
@@ -216,27 +215,28 @@ func (a *Arrival) Await(ctx context.Context) (path string, err error) {
 	}
 }
 
-// end stops waiting and returns the path of the uploaded archive, or an error if the archive has not arrived.
+// end stops waiting and returns the uploaded archive, or an error if the archive has not arrived.
 //
 // The parameter why says which timeout has expired, and normally becomes part of the error. But if the last upload
 // failed because of the node's disk or the object store, the error reports that failure instead.
-func (a *Arrival) end(why string) (string, error) {
-	if path := a.Close(); path != "" {
-		return path, nil
+func (a *Arrival) end(why string) (Tar, error) {
+	if tar := a.Close(); tar.Path != "" {
+		return tar, nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.diskFullSince.IsZero() {
-		return "", ErrDiskFull // A full disk is the node's fault, so the task is retried.
+		return Tar{}, ErrDiskFull // A full disk is the node's fault, so the task is retried.
 	}
 	if a.storeFails {
-		return "", &runtime.Failure{Outcome: task.ImageUnavailable, Blame: task.BlameSource, Err: ErrStoreFails}
+		return Tar{}, &runtime.Failure{Outcome: task.ImageUnavailable, Blame: task.BlameSource, Err: ErrStoreFails}
 	}
 	if a.diskError {
-		return "", errors.New("the node can't store the files of the task: " + a.lastFailure)
+		return Tar{}, errors.New("the node can't store the files of the task: " + a.lastFailure)
 	}
 	if a.lastFailure != "" {
 		why += "; before that: " + a.lastFailure
 	}
-	return "", &runtime.Failure{Outcome: task.StartFailed, Cause: runtime.InTask, Reason: "the files that the task waits for did not arrive: " + why}
+	return Tar{}, &runtime.Failure{Outcome: task.StartFailed, Cause: runtime.InTask,
+		Reason: "the files that the task waits for did not arrive: " + why}
 }

@@ -26,6 +26,7 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/agent/disk"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
@@ -56,14 +57,31 @@ type Limits struct {
 // InputLimits returns the limits for the input files of a task.
 func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: task.MaxSentEntries} }
 
-// Receive reads a tar until the reader ends, stores it in a new file in dir, and returns the file's path. The tar may
-// be compressed with gzip, but it is stored uncompressed. The file's name ends with its checksum, which Verify uses.
+// Tar is a stored archive of a task's input files. The zero value stands for no archive.
+type Tar struct {
+	// Path is the archive's file. Its name ends with its checksum, which Verify uses.
+	Path string
+	// reservation holds the disk space for the files that will be unpacked. It is nil for a small archive.
+	reservation *disk.Reservation
+}
+
+// Remove deletes the archive, and releases the disk space that was reserved for unpacking it. Call it once the files
+// are unpacked, or are no longer needed.
+func (t Tar) Remove() error {
+	if t.reservation != nil {
+		defer t.reservation.Release()
+	}
+	return os.Remove(t.Path)
+}
+
+// Receive reads a tar until the reader ends, and stores it in a new file in dir. The tar may be compressed with gzip,
+// but it is stored uncompressed. The caller must remove the returned Tar.
 //
 // After an error, no file is left. The error is a *Refused or ErrDiskFull, or it comes from the reader or the disk.
-func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Space) (name string, err error) {
+func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Space) (Tar, error) {
 	created, err := os.CreateTemp(dir, "files-")
 	if err != nil {
-		return "", err
+		return Tar{}, err
 	}
 	f := newTarFile(ctx, created, space)
 	sum := newChecksum()
@@ -75,14 +93,15 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 	} else {
 		err = out.Flush()
 	}
-	name = f.Name() + suffixOf(sum)
+	name := f.Name() + suffixOf(sum)
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), name)
 	}
 	if err != nil {
-		return "", errors.Join(err, os.Remove(f.Name()))
+		incomplete := Tar{Path: f.Name(), reservation: f.reservation}
+		return Tar{}, errors.Join(err, incomplete.Remove())
 	}
-	return name, nil
+	return Tar{Path: name, reservation: f.reservation}, nil
 }
 
 // store copies a tar to out and checks it on the way. It increments *entries for each entry that arrives.

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 
+	"ecs/agent/disk/disktest"
 	"ecs/agent/files"
 )
 
@@ -40,11 +42,12 @@ func TestWhatArrivesIsStored(t *testing.T) {
 	dir := t.TempDir()
 	sent := tarOf(t, tar.Header{Typeflag: tar.TypeDir, Name: "./"}, file("src/a", 700_000), tar.Header{Typeflag: tar.TypeLink, Name: "b", Linkname: "src/a"},
 		tar.Header{Typeflag: tar.TypeSymlink, Name: "c", Linkname: "../../etc/passwd"})
-	path, err := files.Receive(t.Context(), dir, iotest.HalfReader(bytes.NewReader(append(sent, make([]byte, 9000)...))), files.Limits{Bytes: 1 << 20, Entries: 4}, files.Space{})
+	received, err := files.Receive(t.Context(), dir, iotest.HalfReader(bytes.NewReader(append(sent, make([]byte, 9000)...))),
+		files.Limits{Bytes: 1 << 20, Entries: 4}, files.Space{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, sent) {
+	if got, err := os.ReadFile(received.Path); err != nil || !bytes.Equal(got, sent) {
 		t.Errorf("got %d bytes, %v, want the %d that were sent", len(got), err, len(sent))
 	}
 }
@@ -61,11 +64,12 @@ func compressed(t testing.TB, plain []byte) []byte {
 
 func TestACompressedTarIsStoredPlain(t *testing.T) {
 	plain := tarOf(t, file("src/a", 700_000))
-	path, err := files.Receive(t.Context(), t.TempDir(), iotest.OneByteReader(bytes.NewReader(compressed(t, plain))), files.InputLimits(), files.Space{})
+	received, err := files.Receive(t.Context(), t.TempDir(), iotest.OneByteReader(bytes.NewReader(compressed(t, plain))),
+		files.InputLimits(), files.Space{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, plain) {
+	if got, err := os.ReadFile(received.Path); err != nil || !bytes.Equal(got, plain) {
 		t.Errorf("got %d bytes, %v, want the %d of the plain tar", len(got), err, len(plain))
 	}
 }
@@ -123,11 +127,11 @@ func FuzzReceive(f *testing.F) {
 	f.Add(compressed(f, tarOf(f, file("a", 600))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l := files.Limits{Bytes: 50_000, Entries: 20}
-		path, err := files.Receive(t.Context(), t.TempDir(), bytes.NewReader(b), l, files.Space{})
+		received, err := files.Receive(t.Context(), t.TempDir(), bytes.NewReader(b), l, files.Space{})
 		if err != nil {
 			return
 		}
-		stored, err := os.ReadFile(path)
+		stored, err := os.ReadFile(received.Path)
 		if err != nil || int64(len(stored)) > l.Bytes {
 			t.Fatalf("got %d bytes, %v", len(stored), err)
 		}
@@ -142,6 +146,30 @@ func FuzzReceive(f *testing.F) {
 			if strings.Contains("/"+h.Name+"/", "/../") {
 				t.Errorf("got %q", h.Name)
 			}
+		}
+	})
+}
+
+// The disk has space for the unpacked files of only one tar. That space must stay reserved until the tar is removed.
+func TestTheSpaceForUnpackingStaysReserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		space := files.Space{Disk: disktest.Start(t, func() int64 { return 1<<30 + 15<<20 })}
+		sent, dir := tarOf(t, file("large", 10<<20)), t.TempDir()
+		receive := func() (files.Tar, error) {
+			return files.Receive(t.Context(), dir, bytes.NewReader(sent), files.InputLimits(), space)
+		}
+		first, err := receive()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := receive(); !errors.Is(err, files.ErrDiskFull) {
+			t.Errorf("got %v beside the first tar, want ErrDiskFull", err)
+		}
+		if err := first.Remove(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := receive(); err != nil {
+			t.Errorf("got %v after the first tar was removed", err)
 		}
 	})
 }

@@ -95,11 +95,3 @@ func (f *tarFile) reserveNextPiece(writeSize int64) error {
 	}
 	return ErrDiskFull
 }
-
-// Close closes the file and releases the disk space that was reserved for it.
-func (f *tarFile) Close() error {
-	if f.reservation != nil {
-		f.reservation.Release()
-	}
-	return f.File.Close()
-}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"ecs/agent/runtime"
@@ -46,9 +47,9 @@ type collection struct {
 	cancel atomic.Pointer[context.CancelCauseFunc]
 }
 
-// collect copies the files that the task asked for out of the container, and stores them. A failure to store them does
-// not change the outcome of the attempt. upload is nil if the cluster has no object store. collect returns nil if the
-// attempt is abandoned meanwhile, or if the program never ran.
+// collect copies the files that the task asked for out of the container, and stores them. If that fails, the result
+// says why the files are lost. upload is nil if the cluster has no object store. collect returns nil if the attempt is
+// abandoned meanwhile, or if the program never ran.
 //
 // If the agent restarts meanwhile, the new agent process collects the files again. It can do so because the container
 // is kept until the leader has the result.
@@ -160,6 +161,9 @@ func (c collector) collect(ctx context.Context, owner string, from collect.Sourc
 func lostReason(err error) string {
 	if stop, ok := errors.AsType[*Stopped](err); ok {
 		return "the task was stopped before they were collected: " + stop.Reason
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return diskFullReason
 	}
 	for _, known := range []error{errLeaving, collect.ErrTimeout, errCollectTurn, errUnconfirmed, collect.ErrSpoolFull} {
 		if errors.Is(err, known) {

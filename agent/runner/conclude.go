@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"ecs/agent/disk"
 	"ecs/agent/lease"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
@@ -35,8 +36,10 @@ const (
 //
 // In all other cases, conclude waits at most confirmTimeout for the confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
+	// The exit is timed here, because collecting the output files can take long.
+	failure := disk.Failure{StartedAt: began, ExitedAt: time.Now()}
 	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
-	blameDisk(r.life.work, r.cfg.Disk, began, result)
+	blameDisk(r.life.work, r.cfg.Disk, began, err, result)
 	if result.Outcome == task.Interrupted {
 		r.cfg.Health.AttemptInterrupted()
 	}
@@ -71,7 +74,7 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	r.setRetention(mayRetry)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
-	explainByDisk(r.life.work, r.cfg.Disk, &r.assigned, began, result)
+	explainByDisk(r.life.work, r.cfg.Disk, &r.assigned, failure, result)
 	if r.upload != nil && !r.life.abandoned() {
 		r.upload.finish(result)
 	}

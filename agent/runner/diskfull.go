@@ -3,40 +3,52 @@ package runner
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"ecs/agent/disk"
+	"ecs/agent/files"
 	"ecs/internal/task"
 )
+
+// diskFullReason tells users why a task has failed or has lost its output files.
+const diskFullReason = "the disk of its node was full"
 
 // noSpaceMessages are the usual ways in which programs report a full disk, in lower case.
 var noSpaceMessages = []string{"no space left", "enospc", "disk is full", "disk full", "enough free space"}
 
-// blameDisk changes the blame for a failed start from BlameNode to BlameDisk if the disk was short of space during the
-// start. BlameNode would make the leader keep the owner's similar tasks off this node. A full disk does not call for
-// that, because the node already refuses all tasks until it has space again.
-func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, result *task.Result) {
-	if result.Blame == task.BlameNode && result.Outcome == task.Interrupted && manager.WasShortSince(ctx, began) {
+// blameDisk changes the blame for a failed start from BlameNode to BlameDisk if the node lacked disk space. err is the
+// error of the start. BlameNode would make the leader keep the owner's similar tasks off this node, although another
+// owner may have filled the disk.
+func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, err error, result *task.Result) {
+	if result.Blame != task.BlameNode || result.Outcome != task.Interrupted {
+		return
+	}
+	spaceWasRefused := errors.Is(err, disk.ErrNoSpace) || errors.Is(err, files.ErrDiskFull)
+	if spaceWasRefused || manager.WasShortSince(ctx, began) {
 		result.Blame = task.BlameDisk
 	}
 }
 
-// explainByDisk changes the result of a program that has failed while the disk was full:
+// explainByDisk changes the result of a task that has failed while the disk was full. A task has failed if its program
+// has exited with an error, or if its output files did not fit on the disk.
 //
 //   - If the task or its owner had filled the disk, or if the task cannot be retried, it only sets result.Reason.
 //   - In all other cases, it also changes the outcome to task.Interrupted, so that the task is retried.
-func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, began time.Time, result *task.Result) {
-	failedByItself := result.Outcome == task.Exited && result.ExitCode != 0 && result.Exceeded == ""
-	if !failedByItself || a.Spec.Idle {
+func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment,
+	failure disk.Failure, result *task.Result) {
+	lostOutputs := result.Outputs != nil && result.Outputs.Lost == diskFullReason
+	failed := result.ExitCode != 0 || lostOutputs
+	if result.Outcome != task.Exited || result.Exceeded != "" || !failed || a.Spec.Idle {
 		return
 	}
-	failure := disk.Failure{StartedAt: began, SaysNoSpace: saysNoSpace(result)}
+	failure.SaysNoSpace = lostOutputs || saysNoSpace(result)
 	cause, lacking := manager.Explain(ctx, a.ID, failure)
 	if cause == disk.NotTheDisk {
 		return
 	}
-	reason := "the disk of its node was full"
+	reason := diskFullReason
 	if lacking == disk.Inodes {
 		reason = "the disk of its node had no inodes left"
 	}
@@ -48,7 +60,11 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment, be
 	if a.Spec.Delivery == task.AtMostOnce || a.Spec.InfrastructureRetries == 0 {
 		return
 	}
-	result.Reason = fmt.Sprintf("the program exited with %d, and %s", result.ExitCode, result.Reason)
+	if result.ExitCode == 0 {
+		result.Reason = "its output files were lost, and " + result.Reason
+	} else {
+		result.Reason = fmt.Sprintf("the program exited with %d, and %s", result.ExitCode, result.Reason)
+	}
 	result.Outcome = task.Interrupted
 	result.HasExit = false
 	result.ExitCode = 0

@@ -19,11 +19,12 @@ func TestAStopEndsTheCheckOfInputFiles(t *testing.T) {
 	if err := errors.Join(w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "f"}), w.Close()); err != nil {
 		t.Fatal(err)
 	}
-	path, err := files.Receive(t.Context(), t.TempDir(), &sent, files.InputLimits(), files.Space{})
+	received, err := files.Receive(t.Context(), t.TempDir(), &sent, files.InputLimits(), files.Space{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := launcher{tar: path, log: slog.New(slog.DiscardHandler), life: newLifetime(t.Context(), task.AttemptID{}, nil)}
+	l := launcher{tar: received, log: slog.New(slog.DiscardHandler),
+		life: newLifetime(t.Context(), task.AttemptID{}, nil)}
 	l.stall = newStallWatch(t.Context(), l.ID, new(atomic.Pointer[time.Time]), func() {})
 	if err := l.verifyFiles(); err != nil {
 		t.Fatal(err)

@@ -58,9 +58,9 @@ type launcher struct {
 	reserveMemory func()
 
 	image        runtime.Image
-	tar          string // tar is the path of the tar of input files, or empty if the task has none.
-	startTurn    func() // startTurn starts the timer for startTimeout, once the start has left the runtime's queue.
-	startPending bool   // startPending is true while l.starts counts this attempt as a start in progress.
+	tar          files.Tar // tar holds the task's input files, if it has any.
+	startTurn    func()    // startTurn starts the timer for startTimeout, once the start has left the runtime's queue.
+	startPending bool      // startPending is true while l.starts counts this attempt as a start in progress.
 }
 
 // launch starts the program.
@@ -166,7 +166,7 @@ func (l *launcher) request() runtime.StartRequest {
 	// The journal gets the latest allowlist too. Otherwise a restarted agent would go back to an older one.
 	l.record.base.Spec = l.Spec
 	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Headers: headers, Image: l.image,
-		Tar: l.tar, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
+		Tar: l.tar.Path, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
 }
 
 // create makes a new container for the attempt.

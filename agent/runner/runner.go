@@ -337,6 +337,9 @@ func (r *Runner) Guarded() *pressure.Task { return r.guarded.Load() }
 // so does the moment at which a restarted agent takes the program over.
 func (r *Runner) Use() *use.Meter { return &r.use }
 
+// IsAdopted reports whether the attempt was taken over from the agent's previous process.
+func (r *Runner) IsAdopted() bool { return r.adopted != nil }
+
 // Settled returns a channel that is closed once the program runs, or once it is clear that it never will. From then on,
 // the method Container always returns the same value.
 func (r *Runner) Settled() <-chan struct{} { return r.settled }

@@ -12,7 +12,8 @@ import (
 	harness "ecs/test/harness/cluster"
 )
 
-// One team has its images in the registry, and the other stores every fourth in the cluster. All tasks are submitted at once.
+// One team has its images in the registry, and the other stores every fourth in the cluster. All tasks are submitted at
+// once.
 func TestTwoTeamsRunImagesOfTenTimesTheDisk(t *testing.T) {
 	s := newStage(t, 1)
 	teams := []*stage{s.team("ann"), s.team("bob")}
@@ -70,6 +71,49 @@ func TestSandboxesThatHoldImagesGiveWayOnlyToASmallerOwner(t *testing.T) {
 	}
 	if other.prints("run", image, "sleep", "0"); ended() != 1 {
 		t.Errorf("%d sandboxes were ended, want 1", ended())
+	}
+}
+
+// A sandbox leaves enough space for the node to take tasks, but too little for it to pull another team's image.
+func TestAnImageThatDoesNotFitBesideARestingSandboxFailsNoItem(t *testing.T) {
+	s := newStage(t, 2)
+	hog, other := s.team("hog"), s.team("other")
+	awaitEmptyDisk := s.noteFreeSpace()
+	for _, r := range resources {
+		box := hog.sandboxOnA1()
+		hog.prints("exec", box, "sh", "-c", r.fill(s, 56))
+		request := s.sleeps("0.2")
+		request.Image = s.push("other-"+r.name, nil)
+		other.batch(request, 40)
+		if s.node("a1").Recent.Suspect {
+			t.Errorf("%s: a1 is set aside for the team that has not filled its disk", r.name)
+		}
+		hog.Ecsctl("kill", box) // The result is ignored, because the agent may have ended the sandbox already.
+		awaitEmptyDisk()
+	}
+}
+
+// The cluster has no object store, so the agent must keep a task's output files on its own disk.
+func TestATaskWhoseOutputsDoNotFitOnAFullDiskIsRetried(t *testing.T) {
+	s := newStage(t, 1, "--object-store", "none")
+	awaitEmptyDisk := s.noteFreeSpace()
+	for _, r := range resources {
+		// Every attempt writes its output and succeeds. The first attempt exits only once the disk is full.
+		script := `head -c 20000000 /dev/zero >/out; touch /written; [ $ECS_ATTEMPT = 1 ] || exit 0
+			for i in $(seq 300); do head -c 20000 /dev/zero >/$i || exit 0; sleep 0.1; done 2>/dev/null`
+		id := s.prints("run", "-d", "--output", "/out", s.app, "sh", "-c", script)
+		s.prints("exec", id, "sh", "-c", "until [ -e /written ]; do sleep 0.1; done")
+		repair := r.take(s)
+		harness.Within(t, time.Minute, "the first attempt has ended", func() bool {
+			return s.Task(0, id).State != api.StateRunning
+		})
+		repair()
+		got := s.Await(t, id, time.Minute)
+		if len(got.Attempts) != 2 || got.Outputs == nil || got.Outputs.Lost != "" {
+			t.Errorf("%s: the task has the outputs %+v after the attempts %+v", r.name, got.Outputs, got.Attempts)
+		}
+		s.contains(got.Attempts[0].Reason, "its output files were lost, and the disk of its node")
+		awaitEmptyDisk()
 	}
 }
 
