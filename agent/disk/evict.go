@@ -122,8 +122,8 @@ func (u usage) justifiesEvictionFor(r *ReservationState) bool {
 // evictVictim returns nil if running scans could change the choice, or if space is about to become free anyway.
 func (u usage) evictVictim() []Action {
 	s := u.state
-	imageJustRemoved := s.Now.Sub(s.Cache.LastRemoval) < freeSpaceDelay
-	if imageJustRemoved || u.mustWaitForScans() || u.endedTasksFreeEnough() {
+	waitsForImageSpace := s.Now.Sub(s.Cache.LastRemoval) < freeSpaceDelay && !s.below(levelCritical)
+	if waitsForImageSpace || u.unscannedFilesWillGo() || u.mustWaitForScans() || u.endedTasksFreeEnough() {
 		return nil
 	}
 	victim := &s.Tasks[u.victim]
@@ -141,9 +141,9 @@ func (u usage) mustWaitForScans() bool {
 		return false
 	}
 	for i, t := range s.Tasks {
-		if i == u.victim && s.below(levelCritical) {
+		if i == u.victim && s.below(levelCritical) && s.hasScannedFor(urgentScanTimeout) {
 			// This task is already the one chosen for eviction, and the disk is about to be full. Don't wait for a
-			// fresh scan of its files, because finding more of them would only confirm the choice.
+			// slow scan of its files, because finding more of them would only confirm the choice.
 			continue
 		}
 		if t.SizeIsStale {
@@ -188,20 +188,32 @@ func (s *State) hasScannedFor(d time.Duration) bool {
 	return !s.ScanningAllSince.IsZero() && s.Now.Sub(s.ScanningAllSince) >= d
 }
 
+// unscannedFilesWillGo reports whether an eviction should wait for the removal of a container of unknown size. A short
+// task often ends before its files are scanned, so removing its container may free much more space than is known.
+func (u usage) unscannedFilesWillGo() bool {
+	s := u.state
+	victim := &s.Tasks[u.victim]
+	if s.hasScannedFor(scanTimeout) && weightedSize(victim.Growth) > growthTolerance {
+		return false // The chosen task keeps filling the disk, so waiting longer is too risky.
+	}
+	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
+		// Tasks that end long after the scanning began don't count. A series of them could delay the eviction forever.
+		endedLate := !s.ScanningAllSince.IsZero() && t.EndedAt.Sub(s.ScanningAllSince) > scanTimeout
+		if !s.isBeingRemoved(&t) || endedLate {
+			return false
+		}
+		if t.Owner == victim.Owner {
+			return t.MaxUnscanned.of(u.resource) > 0
+		}
+		// Another owner's container is worth waiting for only if that owner may have used the most space.
+		return t.MaxUnscanned.of(u.resource) > u.byOwner[victim.Owner] && !u.victimOwnsMoreThan(1.0/2)
+	})
+}
+
 // endedTasksFreeEnough reports whether removing the containers of ended tasks is likely to free enough disk space.
 func (u usage) endedTasksFreeEnough() bool {
 	s := u.state
-	victimOwner := s.Tasks[u.victim].Owner
-	// A short task often ends before its files are scanned, so removing its container may free much more space than is
-	// known. If the victim's owner has such a task, assume that the removal frees enough. Stop assuming that after a
-	// while, or else a series of ending tasks would protect a task that keeps filling the disk.
-	mayFreeMore := slices.ContainsFunc(s.Tasks, func(t Task) bool {
-		return t.Owner == victimOwner && s.isBeingRemoved(&t) && t.MaxUnscanned.of(u.resource) > 0
-	})
-	if mayFreeMore && !s.hasScannedFor(scanTimeout) {
-		return true
-	}
-	most := u.byOwner[victimOwner]
+	most := u.byOwner[s.Tasks[u.victim].Owner]
 	var freed int64
 	for owner, ended := range u.endedByOwner {
 		// The files of an owner's ended tasks normally count as freed. They don't count if both of these hold:

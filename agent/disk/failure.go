@@ -40,7 +40,8 @@ type history struct {
 	fullAt time.Time // fullAt is when the disk was last so full that writes probably failed.
 
 	// lowest is the sample with the least free space since the free space fell below levelLow.
-	lowest Sample
+	lowest   Sample
+	lowestAt time.Time
 	// writers holds the tasks whose files were larger than noticeableWrites while the disk was low on space. Each
 	// sample with low space renews the entries of the tasks that are on the disk. An entry is kept for failureWindow
 	// after its last renewal, even if the task's container has been removed.
@@ -65,6 +66,7 @@ func (h *history) record(s *State) {
 	}
 	if isNew || s.below(levelFull) || s.headroom(0) < h.lowest.headroom(0) {
 		h.lowest = s.Sample
+		h.lowestAt = s.Now
 	}
 	noticeable := s.at(noticeableWrites)
 	for _, t := range s.Tasks {
@@ -101,14 +103,15 @@ func (h *history) explains(f Failure) bool {
 //
 // The failed task is at fault only if both of these hold:
 //
-//   - Its owner's tasks have together written more than half of what was on the disk.
+//   - Its owner's tasks have together written more than half of what was on the disk when it was fullest.
 //   - The failed task has written at least half as much as its owner's largest other task.
 func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
 	own := written.atLeast(h.writers[failed].written).of(r)
 	ofOwner, largestOfOwner := own, int64(0)
 	for id, w := range h.writers {
-		if id != failed && w.owner == owner {
+		wasGoneEarlier := w.seenAt.Before(h.lowestAt)
+		if id != failed && w.owner == owner && !wasGoneEarlier {
 			ofOwner += w.written.of(r)
 			largestOfOwner = max(largestOfOwner, w.written.of(r))
 		}

@@ -155,3 +155,22 @@ func TestAFailureIsJudgedByTheTimeOfTheExit(t *testing.T) {
 		}
 	})
 }
+
+// The hog holds 70,000 MiB all the time. Ann's tasks run one after the other, so she never holds more than 30,000 MiB.
+func TestTasksThatRanOneAfterTheOtherAreNotAddedUp(t *testing.T) {
+	onNode(t, 100_000, func(n *testNode) {
+		first, second := &program{owner: "ann", written: 28_500}, &program{owner: "ann"}
+		n.start(&program{owner: "hog", written: 70_000, sandbox: true}, first)
+		time.Sleep(5 * time.Second)
+		first.exit()
+		time.Sleep(30 * time.Second)
+		failure := Failure{StartedAt: time.Now(), SaysNoSpace: true}
+		n.start(second)
+		time.Sleep(2 * time.Second)
+		second.write(30_000)
+		second.exit()
+		if got, _ := n.explain(second, failure); got != OthersFiles {
+			t.Errorf("got cause %d, want the files of others", got)
+		}
+	})
+}

@@ -3,11 +3,9 @@ package disk
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
 
@@ -49,68 +47,28 @@ func TestALargeOwnerIsEvictedForABriefShortage(t *testing.T) {
 	})
 }
 
-// partialScan is a container whose scan, like a real one, reports what it has found so far when its time runs out.
-type partialScan struct{ *program }
-
-func (p partialScan) Written(ctx context.Context) (runtime.Written, error) {
-	began := time.Now()
-	written, err := p.program.Written(ctx)
-	if err != nil {
-		done := float64(time.Since(began)) / float64(p.scanTakes)
-		p.node.with(func() { written.Bytes = int64(done * float64(p.size())) })
-	}
-	return written, err
+// notStarted hides the containers of an owner's tasks, as if they still waited for their input files.
+func notStarted(owner string) nodeChange {
+	return changeAttempts(func(a *Attempt) {
+		if a.Owner == owner {
+			a.Container = nil
+		}
+	})
 }
 
-// The hog's sandbox has so many files that a scan takes 30 s. Ann then fills the rest of the disk.
-func TestASmallerOwnerIsNotEvictedForASandboxWithManyFiles(t *testing.T) {
-	for name, tt := range map[string]struct {
-		rests   time.Duration // rests is how long the sandbox has been on the node when ann begins to write.
-		adopted bool          // adopted is true if the sandbox wrote its files before the agent restarted.
-		ann     int64
-	}{
-		"the scan can finish during the shortage": {ann: 14_200},
-		"the disk is nearly full at once":         {rests: time.Hour, ann: 14_900},
-		"after a restart of the agent":            {rests: time.Hour, adopted: true, ann: 14_900},
-	} {
-		change := changeAttempts(func(a *Attempt) {
-			a.Container = partialScan{a.Container.(*program)}
-			a.Adopted = tt.adopted
-		})
-		freeAtStart := int64(100_000)
-		if tt.adopted {
-			freeAtStart = 15_000
-		}
-		onChangedNode(t, freeAtStart, change, func(n *testNode) {
-			box := &program{owner: "hog", written: 85_000, sandbox: true, scanTakes: 30 * time.Second}
-			ann := &program{owner: "ann"}
-			n.with(func() { n.empty = 100_000 })
-			n.start(box, ann)
-			time.Sleep(tt.rests)
-			ann.write(tt.ann)
-			time.Sleep(10 * time.Minute)
-			if ann.wasKilled() || !box.wasKilled() {
-				t.Errorf("%s: got the events %q, want only the hog killed", name, n.events)
-			}
-		})
-	}
+func input(p *program, size int64) Request {
+	return Request{Kind: Input, Dir: "/d", Owner: p.owner, Task: p.id().Task, Need: Amount{Bytes: size * mib}}
 }
 
 // The hog's tasks are unpacking their input files. Their programs have not started, so their files can't be scanned.
 func TestASmallerOwnerIsNotEvictedForInputFiles(t *testing.T) {
-	starting := changeAttempts(func(a *Attempt) {
-		if a.Owner == "hog" {
-			a.Container = nil
-		}
-	})
-	onChangedNode(t, 13_000, starting, func(n *testNode) {
+	onChangedNode(t, 13_000, notStarted("hog"), func(n *testNode) {
 		n.start(&program{owner: "ann", written: 600})
 		var items []*program
 		for range 3 {
 			item := &program{owner: "hog"}
 			n.start(item)
-			need := Amount{Bytes: 2000 * mib}
-			n.mustReserve(Request{Kind: Input, Dir: "/d", Owner: "hog", Task: item.id().Task, Need: need})
+			n.mustReserve(input(item, 2000))
 			item.write(2000)
 			items = append(items, item)
 			time.Sleep(reservationLifetime)
@@ -120,6 +78,33 @@ func TestASmallerOwnerIsNotEvictedForInputFiles(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		n.wantEvents("kill hog")
+	})
+}
+
+// Ann has uploaded a tar of 3,000 MiB, and nothing is unpacked yet. The hog writes 5,500 MiB.
+func TestInputFilesThatAreNotUnpackedCountOnce(t *testing.T) {
+	onChangedNode(t, 9400, notStarted("ann"), func(n *testNode) {
+		ann, hog := &program{owner: "ann"}, &program{owner: "hog"}
+		n.start(ann, hog)
+		n.mustReserve(input(ann, 3000))
+		ann.write(3000)
+		time.Sleep(5 * time.Second)
+		hog.write(5500)
+		time.Sleep(3 * time.Second)
+		n.wantEvents("kill hog")
+	})
+}
+
+// Ann's upload grows to 3,500 MiB, so she will hold 7,000 MiB at most. The hog's sandbox holds 9,000 MiB.
+func TestALargerSandboxGivesWayToAGrowingUpload(t *testing.T) {
+	onChangedNode(t, 9000+7900, notStarted("ann"), func(n *testNode) {
+		ann := &program{owner: "ann"}
+		n.start(ann, &program{owner: "hog", written: 9000, sandbox: true})
+		r := n.mustReserve(lastResort(input(ann, 3436)))
+		ann.write(3436)
+		if err := r.Resize(n.t.Context(), Amount{Bytes: 3500 * mib}); err != nil {
+			t.Errorf("the upload was refused: %v", err)
+		}
 	})
 }
 
@@ -177,27 +162,58 @@ func TestNobodyIsEvictedWhileTheSpaceOfARemovedImageIsBeingFreed(t *testing.T) {
 	})
 }
 
-// The hog is killed, and the engine then takes 45 s to remove its container.
-func TestNobodyIsEvictedWhileALargerContainerIsBeingRemoved(t *testing.T) {
-	var gone atomic.Bool
-	hog := &program{owner: "hog", written: 50_000}
-	slowRemoval := func(n *testNode, _ *Config, node *Node) {
+// The hog writes 1,000 MiB a second. The only unused image has 10 MiB.
+func TestTheRemovalOfASmallImageDoesNotLetAWriterFillTheDisk(t *testing.T) {
+	onNode(t, 8000, func(n *testNode) {
+		n.with(func() { n.images = []int64{10} })
+		hog := &program{owner: "hog", perSecond: 1000}
+		n.start(hog, &program{owner: "ann", written: 1})
+		for !hog.wasKilled() {
+			time.Sleep(10 * time.Millisecond)
+		}
+		if s, _ := n.measure(""); s.below(levelFull) {
+			t.Errorf("the hog was ended only when %d MiB were free", s.Free.Bytes/mib)
+		}
+	})
+}
+
+// removedSlowly makes the engine take the given time to remove the container of p.
+func removedSlowly(p *program, takes time.Duration) nodeChange {
+	return func(n *testNode, _ *Config, node *Node) {
+		n.freesLate = takes - removalTakes
 		node.Attempts = func() (map[task.AttemptID]*Attempt, error) {
 			all, err := n.attempts()
 			n.with(func() {
-				if hog.removed() && !gone.Load() {
-					all[hog.id()] = &Attempt{Owner: "hog", Container: hog, HasImage: true, Ended: true, Log: n.cfg.Log}
+				if p.ended() && time.Since(p.endedAt) < takes {
+					all[p.id()] = &Attempt{Owner: p.owner, Container: p, HasImage: true, Ended: true, Log: n.cfg.Log}
 				}
 			})
 			return all, err
 		}
 	}
-	onChangedNode(t, 51_300, slowRemoval, func(n *testNode) {
-		n.with(func() { n.freesLate = 45*time.Second - removalTakes })
+}
+
+// The hog is killed, and the engine then takes 45 s to remove its container.
+func TestNobodyIsEvictedWhileALargerContainerIsBeingRemoved(t *testing.T) {
+	hog := &program{owner: "hog", written: 50_000}
+	onChangedNode(t, 51_300, removedSlowly(hog, 45*time.Second), func(n *testNode) {
 		n.start(hog, &program{owner: "ann", written: 600})
-		time.Sleep(46 * time.Second)
-		gone.Store(true)
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute)
 		n.wantEvents("kill hog")
 	})
+}
+
+// A short task writes 5,000 MiB and exits before it is scanned. The engine takes 20 s to remove its container.
+func TestARestingTaskIsNotEvictedWhileAnUnscannedContainerIsBeingRemoved(t *testing.T) {
+	for _, owner := range []string{"ann", "hog"} {
+		short := &program{owner: owner}
+		onChangedNode(t, 6500, removedSlowly(short, 20*time.Second), func(n *testNode) {
+			n.start(short, &program{owner: "ann", written: 600})
+			time.Sleep(5 * time.Second)
+			short.write(5000)
+			short.exit()
+			time.Sleep(2 * time.Minute)
+			n.wantEvents()
+		})
+	}
 }

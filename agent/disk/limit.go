@@ -134,9 +134,11 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 // blockForEviction begins to evict a sandbox. It kills the processes that have written most, and blocks the sandbox's
 // writes at once, because further writes could fill the disk.
 //
-// While the sandbox's files are being scanned, blockForEviction does nothing. It is called again later.
+// If the sandbox's files are being scanned, which can take a minute, blockForEviction only cancels that scan. It is
+// called again once the scan has stopped.
 func (e enforcer) blockForEviction(ctx context.Context, t *tracked, lacking Resource) {
 	if t.scanning {
+		t.cancelScan()
 		return
 	}
 	if t.evictionBegan.IsZero() {

@@ -75,10 +75,11 @@ func newLoop(ctx context.Context, m *Manager, node Node) *loop {
 	l := &loop{ctx: ctx, manager: m, node: node, timer: time.NewTimer(0), shortages: map[uint64]shortage{}}
 	l.delays = newDelays()
 	l.scanner = scanner{
-		attempts: map[task.AttemptID]*tracked{},
-		results:  make(chan scanResult),
-		slots:    make(chan struct{}, parallelScans),
-		workers:  &l.workers,
+		attempts:  map[task.AttemptID]*tracked{},
+		results:   make(chan scanResult),
+		slots:     make(chan struct{}, parallelScans),
+		slowSlots: make(chan struct{}, parallelSlowScans),
+		workers:   &l.workers,
 	}
 	l.cleaner = cleaner{cache: node.Cache, log: m.cfg.Log, results: make(chan bool), workers: &l.workers, partial: true}
 	return l

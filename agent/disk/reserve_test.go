@@ -185,3 +185,20 @@ func TestASandboxIsEvictedAtOnceUnlessOtherTasksWillFreeEnough(t *testing.T) {
 		})
 	}
 }
+
+// The node keeps taking tasks while ann's image waits, and the hog starts a short task every second.
+func TestShortTasksDoNotProtectTheirOwnersSandbox(t *testing.T) {
+	onNode(t, 92_000, func(n *testNode) {
+		box := &program{owner: "hog", written: 90_000, sandbox: true}
+		n.start(box)
+		n.SetQueuedOwners([]string{"ann"})
+		go n.Reserve(n.t.Context(), lastResort(download("ann", 5000))) // synctest.Test waits for this goroutine.
+		for range 60 {
+			n.start(&program{owner: "hog", perSecond: 1, endedAt: time.Now().Add(time.Second)})
+			time.Sleep(time.Second)
+		}
+		if !box.wasKilled() {
+			t.Error("the sandbox still runs")
+		}
+	})
+}

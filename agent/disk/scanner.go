@@ -22,8 +22,9 @@ const (
 	// rescanAfter is how often a task's files are scanned even if the disk's free space has hardly shrunk. A task can
 	// write a lot without shrinking the free space, if other processes delete files at the same time.
 	rescanAfter = 30 * time.Second
-	// parallelScans is the maximum number of tasks whose files are scanned at the same time.
-	parallelScans = 4
+	// parallelScans and parallelSlowScans are how many quick scans and how many slow scans may run at the same time.
+	parallelScans     = 4
+	parallelSlowScans = 2
 	// freeSpaceDelay is how long a file system may take to report the space of deleted files as free. For this long,
 	// Decide still expects the space of a removed image or container. Otherwise it could evict a task needlessly.
 	freeSpaceDelay = 2 * time.Second
@@ -53,12 +54,15 @@ type Attempt struct {
 
 // scanner tracks the size of each attempt's files. A scan is expensive, because it reads every directory that the task
 // has changed. So all tasks are scanned only when Decide asks for their sizes. At other times, a task is scanned only
-// if it has a disk limit, or if its files may be large.
+// if it has a disk limit, or if it may have written a tenth of the disk since its last scan.
 type scanner struct {
 	attempts map[task.AttemptID]*tracked
 	results  chan scanResult
 	slots    chan struct{} // slots limits the parallel scans. It holds one entry for each running scan.
-	workers  *sync.WaitGroup
+	// slowSlots replaces slots for scans that may take longer than an eviction normally waits. Such scans must not hold
+	// up the quick scan of the task that is filling the disk.
+	slowSlots chan struct{}
+	workers   *sync.WaitGroup
 
 	disk  Sample // disk is the last sample of the disk that holds the containers.
 	short bool   // short is true while the disk has too little free space for the node to accept tasks.
@@ -89,11 +93,12 @@ type tracked struct {
 	// It counts from the attempt's first complete scan in that period.
 	growth Amount
 
-	scanning  bool
-	scannedAt time.Time     // scannedAt is when the files were last scanned, or zero if they never were.
-	nextScan  time.Time     // nextScan is the earliest time at which the files are scanned again.
-	scanLimit time.Duration // scanLimit is the time limit for the next scan.
-	timedOut  bool          // timedOut is true if the last scan ran out of time.
+	scanning   bool
+	cancelScan context.CancelFunc // cancelScan stops the running scan, whose result is then ignored.
+	scannedAt  time.Time          // scannedAt is when the files were last scanned, or zero if they never were.
+	nextScan   time.Time          // nextScan is the earliest time at which the files are scanned again.
+	scanLimit  time.Duration      // scanLimit is the time limit for the next scan.
+	timedOut   bool               // timedOut is true if the last scan ran out of time.
 	// foundNothing is true if the last scan found no files, as happens after the program has exited.
 	foundNothing bool
 
@@ -122,10 +127,11 @@ func (t *tracked) isRunning() bool { return t.Container != nil && t.endedAt.IsZe
 
 // scanResult is the result of scanning the files of an attempt. The size may be too low if err is not nil.
 type scanResult struct {
-	of   *tracked
-	size Amount
-	took time.Duration
-	err  error
+	of        *tracked
+	size      Amount
+	took      time.Duration
+	err       error
+	cancelled bool
 }
 
 // observe records the free space of the disk that holds the containers.
@@ -261,7 +267,7 @@ func (sc *scanner) isDue(t *tracked) bool {
 	}
 	diskWrites := sc.diskWrites.minus(t.diskWritesAtScan)
 	switch {
-	case time.Now().Before(t.nextScan), t.Limit == 0 && !all && !sc.mayBeLarge(t):
+	case time.Now().Before(t.nextScan), t.Limit == 0 && !all && !sc.needsAdvanceScan(t):
 		return false
 	case all && !diskWrites.isZero():
 		return true
@@ -275,34 +281,47 @@ func (sc *scanner) isDue(t *tracked) bool {
 	return time.Since(t.nextScan) > rescanAfter
 }
 
-// mayBeLarge reports whether an attempt's files could occupy more than the fraction blameShare of the disk. Such files
-// are scanned in advance, because there may be too many to scan when the disk is about to be full. A smaller task could
-// then be evicted in their place.
-func (sc *scanner) mayBeLarge(t *tracked) bool {
+// needsAdvanceScan reports whether an attempt's files could be much larger than is known. Such files are scanned even
+// on a disk with enough space, because there may be too many to scan when the disk is about to be full. A smaller task
+// could then be evicted in their place.
+func (sc *scanner) needsAdvanceScan(t *tracked) bool {
 	sizeIsUnknown := t.timedOut || t.Adopted && t.scannedAt.IsZero()
-	atMost := t.written.plus(sc.diskWrites.minus(t.diskWritesAtScan))
-	return sizeIsUnknown || sc.disk.exceeds(atMost, blameShare)
+	return sizeIsUnknown || sc.disk.exceeds(sc.diskWrites.minus(t.diskWritesAtScan), blameShare)
 }
 
 // start calls prepare and then scans the files of an attempt, both in the background. The caller must receive the
 // result from sc.results and pass it to finish.
 func (sc *scanner) start(ctx context.Context, t *tracked, prepare func()) {
+	scanCtx, cancel := context.WithCancel(ctx)
 	t.scanning = true
+	t.cancelScan = cancel
 	t.diskWritesAtScan = sc.diskWrites
 	container, limit := t.Container, t.scanLimit
 	sc.workers.Go(func() {
-		prepare()
-		if wait.Send(ctx, sc.slots, struct{}{}) != nil {
-			return
-		}
-		defer func() { <-sc.slots }()
-		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		began := time.Now()
-		written, err := container.Written(limited)
-		result := scanResult{of: t, size: Amount(written), took: time.Since(began), err: err}
+		prepare()
+		result := sc.scan(scanCtx, container, limit)
+		result.of = t
+		result.cancelled = scanCtx.Err() != nil
 		_ = wait.Send(ctx, sc.results, result) // Send fails only when the agent stops.
 	})
+}
+
+// scan waits for a free slot, and then scans a container's files for at most the given time.
+func (sc *scanner) scan(ctx context.Context, container runtime.Container, limit time.Duration) scanResult {
+	slots := sc.slots
+	if limit > scanTimeout {
+		slots = sc.slowSlots
+	}
+	if err := wait.Send(ctx, slots, struct{}{}); err != nil {
+		return scanResult{err: err}
+	}
+	defer func() { <-slots }()
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	began := time.Now()
+	written, err := container.Written(ctx)
+	return scanResult{size: Amount(written), took: time.Since(began), err: err}
 }
 
 // finish records the result of a scan. It reports whether the new size may change what has to be done about the disk or
@@ -310,17 +329,22 @@ func (sc *scanner) start(ctx context.Context, t *tracked, prepare func()) {
 func (sc *scanner) finish(result scanResult) (matters bool) {
 	t, size := result.of, result.size
 	t.scanning = false
+	if result.cancelled {
+		return true
+	}
 	if !t.endedAt.IsZero() {
 		// Discard the result. A scan reaches the files through the container's processes. The program has ended
 		// meanwhile, so the scan may have missed files that are still on disk.
 		return false
 	}
-	// In two cases the new size may be too low, so keep the previous size if it is larger:
+	// In three cases the new size may be too low, so keep the previous size if it is larger:
 	//   - The scan found no files, because the program has just exited. The files are still on the disk.
-	//   - The scan is incomplete, and the task is a sandbox that has written too much. With too low a size, the sandbox
-	//     would seem to have deleted files, and could be allowed to write again.
+	//   - The scan ran out of time.
+	//   - The scan failed, and the task is a sandbox that has written too much. With too low a size, the sandbox would
+	//     seem to have deleted files, and could be allowed to write again.
 	t.foundNothing = size.isZero()
-	if t.foundNothing && t.written.Inodes > 0 || result.err != nil && t.restriction.kills > 0 {
+	timedOut := result.err != nil && result.took >= t.scanLimit/2
+	if t.foundNothing && t.written.Inodes > 0 || timedOut || result.err != nil && t.restriction.kills > 0 {
 		size = size.atLeast(t.written)
 	}
 	if !sc.sizeIsStale(t) {
@@ -332,7 +356,7 @@ func (sc *scanner) finish(result scanResult) (matters bool) {
 	t.restriction.recordScan(weightedSize(size))
 	t.scannedAt = time.Now()
 	t.nextScan = t.scannedAt.Add(pauseFactor * result.took)
-	t.timedOut = result.err != nil && result.took >= t.scanLimit/2
+	t.timedOut = timedOut
 	if result.err != nil {
 		t.scanLimit = min(2*t.scanLimit, maxScanLimit)
 		t.Log.Warn("could not count all that a program has written", "bytes", size.Bytes, "err", result.err)

@@ -67,13 +67,12 @@ func (s *State) usage(lack Amount) usage {
 	return u
 }
 
-// inputOf returns how much space a task's input files take before its program has started. No scan sees them yet, so
-// their size is derived from the task's reservation.
+// inputOf returns how much space a task's input files take before its program has started. No scan sees them yet, but
+// their archive is about as large as the task's reservation.
 func (s *State) inputOf(t *Task) (total Amount) {
 	for _, r := range s.Reservations {
 		if r.Kind == Input && r.Task == t.ID.Task && r.granted() {
-			// The reservation is for the unpacked files. The tar from which they come takes as many bytes again.
-			total = total.plus(r.Need).plus(Amount{Bytes: r.Need.Bytes})
+			total = total.plus(r.Need)
 		}
 	}
 	return total

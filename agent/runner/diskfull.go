@@ -45,7 +45,9 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment,
 	}
 	failure.SaysNoSpace = lostOutputs || saysNoSpace(result)
 	cause, lacking := manager.Explain(ctx, a.ID, failure)
-	if cause == disk.NotTheDisk {
+	// If the outputs are lost although the containers' disk had space, the agent stores them on a separate disk. The
+	// program cannot write to that disk, so the loss is treated as the fault of others.
+	if cause == disk.NotTheDisk && !lostOutputs {
 		return
 	}
 	reason := diskFullReason

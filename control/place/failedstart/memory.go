@@ -149,7 +149,7 @@ func (f *failures) noteFailure(a task.Attempt, blame task.Blame) {
 		own.first = now
 	}
 	own.last = now
-	// A node that is short of disk space stops taking tasks by itself, so it need not be set aside.
+	// Another owner may have filled the node's disk, so the node is not set aside for the owner of this task.
 	if blame != task.BlameDisk {
 		f.nodes[a.Node] = own
 	}

@@ -99,7 +99,7 @@ func TestATaskWhoseOutputsDoNotFitOnAFullDiskIsRetried(t *testing.T) {
 	awaitEmptyDisk := s.noteFreeSpace()
 	for _, r := range resources {
 		// Every attempt writes its output and succeeds. The first attempt exits only once the disk is full.
-		script := `head -c 20000000 /dev/zero >/out; touch /written; [ $ECS_ATTEMPT = 1 ] || exit 0
+		script := `head -c 2000000 /dev/zero >/out; touch /written; [ $ECS_ATTEMPT = 1 ] || exit 0
 			for i in $(seq 300); do head -c 20000 /dev/zero >/$i || exit 0; sleep 0.1; done 2>/dev/null`
 		id := s.prints("run", "-d", "--output", "/out", s.app, "sh", "-c", script)
 		s.prints("exec", id, "sh", "-c", "until [ -e /written ]; do sleep 0.1; done")
