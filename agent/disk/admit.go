@@ -6,7 +6,8 @@ import (
 )
 
 const (
-	// firstTryTimeout is how long a reservation waits for disk space if its task can still go to another node.
+	// firstTryTimeout is how long a reservation waits for disk space if its task can still go to another node. It also
+	// limits how long a reservation that fits waits for the removal of an unused image.
 	firstTryTimeout = 5 * time.Second
 	// reservationLifetime is how long granted space stays reserved. After that time, other reservations may use the
 	// space. Without this limit, a deliberately slow image registry could block the space for as long as it liked.
@@ -78,8 +79,8 @@ func (s *State) answer(r *ReservationState, freeing bool) (wait bool, err error)
 		// A sandbox can also be saved without a temporary copy of its files, so r is refused instead of waiting.
 		return false, ErrNoSpace
 	case r.Kind == Download && r.granted():
-		// A running download cannot wait for more space, because it would keep writing meanwhile. The download has to
-		// stop and ask again.
+		// A running download must not wait for tasks to free space, because it would keep writing meanwhile. The
+		// download has to stop and ask again.
 		return false, ErrNoSpace
 	case !r.LastResort && s.Now.Sub(r.WaitingSince) > firstTryTimeout:
 		return false, ErrTryElsewhere

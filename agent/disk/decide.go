@@ -44,8 +44,8 @@ func Decide(s State) []Action {
 	if !freeing {
 		evictions = s.evictIfNeeded(unmet)
 	}
-	// An eviction for a large reservation can be due while saves are still allowed their temporary copies. A cancelled
-	// save can be repeated, so the copies go first.
+	// A large reservation can require an eviction while the disk still has enough space for the temporary copies of
+	// saves. Cancel those saves first, because a save can be repeated.
 	if cancellations := s.saveCancellations(); len(evictions) > 0 && len(cancellations) > 0 {
 		actions = append(actions, cancellations...)
 		evictions = nil

@@ -12,18 +12,22 @@
 //	1/6 of the disk    Images that have been unused for a minute are removed.
 //	5.75 x minimum     Ended containers are removed at once. During a download, unused images are removed.
 //	2 x minimum        The layers of failed downloads are deleted. Saves that use a temporary copy are cancelled.
-//	                   Then all unused images are removed, one at a time.
+//	                   Then unused images are removed, one at a time, until that much is free.
 //	1.25 x minimum     Running downloads are cancelled, and new ones wait for space.
 //	the minimum        A shortage begins. The node takes no new tasks, and input files wait for space.
-//	                   If nothing else can be removed, a task of the owner who uses the most space is evicted.
+//	                   If nothing else can be removed, and tasks have filled the disk, one task is evicted.
+//	                   It belongs to the owner who uses the most space.
+//	1/4 x minimum      The disk is "about to be full". Evictions wait less, and grace periods are shorter.
+//	1/16 x minimum     The disk is "full". Writes are assumed to fail, and no sandbox gets a grace period.
 //
 // A shortage ends when 1.5 times the minimum is free again, or when the minimum has been free for a minute.
 //
-// A task can also be evicted for another owner's reservation, if that owner uses less space and has no other node to go
-// to. Saves that use a temporary copy are cancelled first.
+// A task can also be evicted to make space for a reservation, if the requesting task has no other node to go to. The
+// evicted task's owner must use more space than the requester would use afterwards.
 //
-// To evict an ordinary task, the Manager ends it. To evict a sandbox, the Manager blocks its writes and gives it a
-// grace period for deleting files. The sandbox is ended only if the space is still needed after that period.
+// To evict an ordinary task, the Manager ends it. To evict a sandbox, the Manager kills its writing processes, blocks
+// its writes, and gives it a grace period for deleting files. That period is 5 minutes, or at most 10 seconds if other
+// owners need the node. The sandbox is ended only if the space is still needed afterwards.
 //
 // The following files make the decisions. Their code reads neither the clock nor the disk.
 //

@@ -29,9 +29,10 @@ const (
 	// the owner's sandboxes get no grace period while others need the node. The limit applies to the sum over all
 	// recent shortages, so that an owner can't stall the node by filling the disk again and again.
 	maxDelay = 10 * time.Second
-	// minimumGrace is a short wait that applies even to a sandbox without a grace period. During this wait, the Manager
-	// kills the sandbox's writing processes. If they held deleted files open, that alone may free enough space.
-	minimumGrace = time.Second
+	// killFirstPeriod applies to a sandbox without a grace period. For this long after the scanning has begun, the
+	// Manager only kills the sandbox's writing processes instead of ending it. If they held deleted files open, that
+	// alone may free enough space.
+	killFirstPeriod = time.Second
 
 	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing.
 	growthTolerance = 1 << 20
@@ -44,7 +45,8 @@ func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
 		u := s.usage(s.lack(s.neededForTasks()))
 		if u.tasksHaveFilledDisk() {
 			if !u.victimOwnsMoreThan(blameShare) {
-				// A small owner has to free only what is missing from the minimum. The shortage then ends by itself.
+				// Evict a small owner's task only while less than the minimum is free. Once the minimum is free again,
+				// the shortage ends by itself within a minute.
 				u.lack = s.lack(s.at(levelMinimum)).of(u.resource)
 			}
 			return u.evictVictim()
@@ -62,11 +64,11 @@ func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
 	return nil
 }
 
-// tasksHaveFilledDisk reports whether some owner's tasks are to blame for the shortage. If something else has filled
-// the disk, such as an operator's files, the result is false and no task is evicted.
+// tasksHaveFilledDisk reports whether tasks are to blame for the shortage. If something else has filled the disk, such
+// as an operator's files, the result is false and no task is evicted.
 //
-// An owner is to blame if its tasks have written enough. For example, on a disk where tasks need 1 GiB free, 512 MiB is
-// enough. Once less than half of that 1 GiB is free, 128 MiB is enough.
+// Tasks are to blame if those of any one owner have written enough. For example, on a disk where tasks need 1 GiB free,
+// 512 MiB is enough. Once less than half of that 1 GiB is free, 128 MiB is enough.
 func (u usage) tasksHaveFilledDisk() bool {
 	s := u.state
 	if u.victim < 0 {
@@ -216,10 +218,9 @@ func (u usage) endedTasksFreeEnough() bool {
 	most := u.byOwner[s.Tasks[u.victim].Owner]
 	var freed int64
 	for owner, ended := range u.endedByOwner {
-		// The files of an owner's ended tasks normally count as freed. They don't count if both of these hold:
-		//   - The disk has been completely full.
-		//   - The owner uses less space, ended tasks included, than the owner of the task chosen for eviction.
-		// Such tasks have probably failed because of the full disk, so their retries will need the same space again.
+		// The files of ended tasks count as freed. But after the disk has been completely full, they count only if
+		// their owner uses the most space. The ended tasks of a smaller owner have then probably failed because of the
+		// full disk, so their retries will need the same space again.
 		if !s.WasFull || ended+u.byOwner[owner] >= most {
 			freed += ended
 		}
@@ -243,10 +244,10 @@ func (s *State) hasGrace(sandbox *Task) bool {
 	case critical:
 		grace = criticalGrace
 	}
-	// Even a sandbox without a grace period is blocked before it is ended. Blocking kills its writing processes, and so
-	// releases any deleted files that they hold open. That may free enough space.
+	// Even a sandbox without a grace period is first blocked, if the scanning has only just begun. Blocking kills its
+	// writing processes, and so releases any deleted files that they hold open. That may free enough space.
 	if !sandbox.isBeingEvicted() || sandbox.AwaitsRescan {
-		return grace > 0 || !s.hasScannedFor(minimumGrace)
+		return grace > 0 || !s.hasScannedFor(killFirstPeriod)
 	}
 	return s.Now.Sub(sandbox.EvictionBegan) < grace
 }

@@ -23,7 +23,7 @@ type Cause int
 
 // These are the possible causes of a Failure.
 const (
-	// NotTheDisk means that the disk had enough space.
+	// NotTheDisk means that nothing points to a full disk.
 	NotTheDisk Cause = iota
 	// OwnFiles means that the failed task is to blame. It has filled the disk alone, or together with other tasks of
 	// the same owner that have written a similar amount.

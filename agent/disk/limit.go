@@ -104,8 +104,8 @@ func (t *tracked) describeExcess() string {
 func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.scanner.allSince.IsZero() {
-		// The disk has enough space again, so cancel the sandbox's eviction. A zero allSince shows this, because the
-		// scanner scans all tasks only while the disk is low on space.
+		// Nothing lacks space any more, so cancel the sandbox's eviction. A zero allSince shows this, because the
+		// scanner scans all tasks only while space is lacking.
 		t.evictionBegan = time.Time{}
 	}
 	if !r.writable && r.kills == 0 {

@@ -120,11 +120,11 @@ func (m *Manager) setRemovalsNeeded(needed bool) {
 
 // WasShortSince reports whether one of the agent's disks has been short of space at some point after the given time.
 // Short means that less was free than the node needs to take tasks.
-func (m *Manager) WasShortSince(ctx context.Context, allSince time.Time) (short bool) {
+func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short bool) {
 	// If m.do fails, the function below has not run, and short stays false.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()
-		short = !l.shortAt.Before(allSince)
+		short = !l.shortAt.Before(since)
 	})
 	return short
 }

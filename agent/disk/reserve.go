@@ -60,15 +60,15 @@ type Request struct {
 	// Overflowed says that an earlier try of this download was cancelled because the disk filled up. Need is then
 	// probably too low.
 	Overflowed bool
-	// Revoke is called if a Download or a SaveCopy has to stop. It must not block. The requester must then delete what
-	// it has written, and end the reservation.
+	// Revoke is called if a Download or a SaveCopy has to stop. It must not block. A download must then call Abort. A
+	// save must delete its copy and call Release.
 	Revoke func(why error)
 }
 
 // Reservation is permission to write to a disk. Its holder must end it with Release or Abort. Only one goroutine at a
 // time may call Resize.
 type Reservation struct {
-	// Available is the largest amount that could have been reserved at the time when Reserve returned.
+	// Available is the largest amount that a download could have reserved at the time when Reserve returned.
 	Available Amount
 
 	manager *Manager

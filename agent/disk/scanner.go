@@ -19,8 +19,8 @@ const (
 	// pauseFactor limits the load that scans put on the disk. After a task's files have been scanned, the pause until
 	// their next scan is pauseFactor times as long as the scan took.
 	pauseFactor = 20
-	// rescanAfter is how often a task's files are scanned even if the disk's free space has hardly shrunk. A task can
-	// write a lot without shrinking the free space, if other processes delete files at the same time.
+	// rescanAfter is how often a task with a disk limit is scanned even if the disk's free space has hardly shrunk. A
+	// task can write a lot without shrinking the free space, if other processes delete files at the same time.
 	rescanAfter = 30 * time.Second
 	// parallelScans and parallelSlowScans are how many quick scans and how many slow scans may run at the same time.
 	parallelScans     = 4
@@ -53,8 +53,8 @@ type Attempt struct {
 }
 
 // scanner tracks the size of each attempt's files. A scan is expensive, because it reads every directory that the task
-// has changed. So all tasks are scanned only when Decide asks for their sizes. At other times, a task is scanned only
-// if it has a disk limit, or if it may have written a tenth of the disk since its last scan.
+// has changed. So all tasks are scanned only when Decide asks for their sizes. At other times, the scanner covers the
+// tasks with a disk limit, and those whose files could be much larger than is known.
 type scanner struct {
 	attempts map[task.AttemptID]*tracked
 	results  chan scanResult
@@ -73,8 +73,8 @@ type scanner struct {
 	// previousDiskWrites is the value that diskWrites had one sample earlier.
 	previousDiskWrites Amount
 
-	// allSince is when the scanner began to scan all tasks, which Decide requests when the disk is low on space. It is
-	// zero at other times.
+	// allSince is when the scanner began to scan all tasks. Decide requests that while new tasks or a reservation lack
+	// space. allSince is zero at other times.
 	allSince time.Time
 	// lastRemoval is when the scanner last noticed that a container had been removed. The container's image may now be
 	// unused, so a change of this time triggers a new search for unused images.

@@ -4,8 +4,9 @@ import (
 	"cmp"
 )
 
-// An owner is blamed for a shortage only if its tasks have written at least one of these amounts. Evicting the tasks of
-// an owner who has written less would free too little. Both are fractions of the minimum free space that tasks need.
+// Written files are taken as the cause of a shortage only if some owner's tasks have written one of these amounts.
+// Evicting tasks that have written less would free too little. Both are fractions of the minimum free space that tasks
+// need.
 const (
 	// significantWrites is how much an owner must normally have written. It is 512 MiB on a disk of 20 GiB or more.
 	significantWrites level = 1.0 / 2
