@@ -143,8 +143,9 @@ func TestWaitsUntilControlNodesAreKnown(t *testing.T) {
 func TestASilentLeaderIsKeptWhileTheOthersNameIt(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		tok := c.assign("t1", command("sleep 1h"))
-		// Each silence begins and ends between two heartbeats, so that exactly three heartbeats get no answer.
-		// After a fourth one, the agent would be right to consider its connection stuck.
+		// Below, the leader is muted for three heartbeat intervals at a time. Start half an interval after a heartbeat,
+		// so that exactly three heartbeats get no answer. After a fourth, the agent would rightly consider its
+		// connection stuck.
 		time.Sleep(task.Heartbeat / 2)
 		for range 3 {
 			c.settings(func() { c.mute = true })

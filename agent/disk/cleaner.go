@@ -58,10 +58,11 @@ type cleaner struct {
 	partial bool
 	// dropAfter is the earliest time at which DropPartial may be tried again after a failure.
 	dropAfter time.Time
-	// searchedAt is when the last unsuccessful call of RemoveUnused began. If a container is removed after this time,
-	// its image may have become unused without that call noticing.
+	// searchedAt is the start time of the last call of RemoveUnused that removed nothing. If a container is removed
+	// after this time, its image may have become unused without that call noticing.
 	searchedAt time.Time
-	// noUnusedAt is when the last unsuccessful call of RemoveUnused ended. noIdleAt is the same for RemoveIdle.
+	// noUnusedAt is the end time of the last call of RemoveUnused that removed nothing. noIdleAt is the same for
+	// RemoveIdle.
 	noUnusedAt time.Time
 	noIdleAt   time.Time
 }

@@ -76,8 +76,8 @@ type Task struct {
 	// SizeIsStale is true if the task is running and Written is unreliable, because the last scan is old or incomplete.
 	// It becomes false when the Manager is scanning all tasks and has completed a scan of this one.
 	SizeIsStale bool
-	// Growth is how much the task's files have grown while the Manager has been scanning all tasks. It counts from the
-	// task's first complete scan in that period.
+	// Growth is how much the task's files have grown since the disk ran short of space. The Manager scans them
+	// repeatedly from then on, and Growth is the latest size minus the first complete one.
 	Growth Amount
 	// MaxUnscanned is an upper bound for the size of the task's files. It is set only after the program has exited,
 	// when the files can no longer be scanned but still occupy the disk.

@@ -116,8 +116,8 @@ type Image struct {
 	// Handle identifies this copy of the image: by its id if Unpacked is set, and by its name in the engine otherwise.
 	Handle   string
 	Unpacked bool
-	// Name is repository@digest, or the task.ImageKey of a stored image. The Catalog also lists leftover layers, so
-	// that they get removed. Their Name is empty.
+	// Name is repository@digest, or the task.ImageKey of a stored image. It is empty if this entry is not a real image,
+	// but a layer that belongs to no image any more. Such layers are listed too, so that they get removed.
 	Name  string
 	Owner string
 	// Refs lists the references with which tasks have most recently asked for the image.

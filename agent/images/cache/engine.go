@@ -52,7 +52,8 @@ type entry struct {
 	fetching int
 }
 
-// tag returns the tag under which the agent loads the image with the given Query.Name. No task can name such a tag.
+// tag returns the Docker tag that the agent gives an image when it loads the image into Docker. The parameter name is
+// the image's Query.Name. The tag is in a reserved repository, which tasks are not allowed to run images from.
 func (e *engineImages) tag(name string) string {
 	if strings.Contains(name, "@") {
 		name = fmt.Sprintf("registry-%x", sha256.Sum256([]byte(name)))
@@ -103,7 +104,8 @@ func (image *entry) touch(ref string) {
 	}
 }
 
-// usePulled records that a task uses an image that the engine has pulled, for the agent or for somebody else.
+// usePulled records that a task uses an image that Docker has pulled itself. The pull may have been requested by the
+// agent, or by someone else on the machine, such as an operator.
 func (e *engineImages) usePulled(q Query, found runtime.NodeImage) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -122,6 +122,6 @@ func (c *container) Remove(ctx context.Context) error {
 	if err := c.dir.Remove(); err != nil {
 		return fmt.Errorf("remove the directory of container %s: %w", c.procs, err)
 	}
-	c.warm.disown()
+	c.warm.untrack()
 	return nil
 }

@@ -54,9 +54,9 @@ type Config struct {
 // Manager creates one agent's containers, and adopts those that an earlier process of the agent has left. It also
 // tracks which attempt each warm container was given to. It is safe for concurrent use.
 type Manager struct {
-	cfg    Config
-	owners warmOwners
-	boosts boosts
+	cfg          Config
+	warmAttempts warmAttempts
+	boosts       boosts
 }
 
 // NewManager makes a Manager. NewManager itself does no I/O.
@@ -133,9 +133,9 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	if err == nil {
 		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
 			c.life.End(err)
-			// If this was a warm container, remove it from m.owners, so that the periodic cleanup (Reap) may remove the
-			// container. Reap can still find out the container's attempt from the Record on disk.
-			c.warm.disown()
+			// The periodic cleanup, Reap, spares a warm container while the Manager tracks it as in use. So if this was
+			// a warm container, stop tracking it. Reap can still learn the container's attempt from the Record on disk.
+			c.warm.untrack()
 		}
 	}
 	if err != nil {
@@ -180,8 +180,8 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
 	// A warm container was built with a placeholder attempt ID. Remember which real attempt it now runs.
 	if isWarmAttemptID(builtAs) {
-		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}
-		m.owners.bind(builtAs, a.AttemptID)
+		c.warm = &warmState{attemptID: builtAs, attempts: &m.warmAttempts}
+		m.warmAttempts.bind(builtAs, a.AttemptID)
 	}
 	c.mu.phase = running
 	close(c.startDone)

@@ -47,7 +47,7 @@ func (m *Manager) RemoveUnclaimed(ctx context.Context, found []Summary, keep fun
 // warm container has a placeholder ID, and is needed as long as the Manager tracks it.
 func (m *Manager) Claims(t task.AttemptID, keep func(task.AttemptID) bool) bool {
 	if isWarmAttemptID(t) {
-		_, known := m.owners.owner(t)
+		_, known := m.warmAttempts.lookUp(t)
 		return known
 	}
 	return keep(t)
@@ -97,16 +97,16 @@ func (m *Manager) cgroups() map[string]string {
 // unclaimed returns the IDs of the containers in found that the agent no longer needs. A container is needed if keep
 // returns true for its attempt, or if it is a warm container of this agent process that still waits for an attempt.
 //
-// A container that was started warm carries only a placeholder attempt ID. Its real attempt is looked up in m.owners,
-// or else in the records on disk. If the records can't be read, the container counts as needed, because it may have an
-// attempt.
+// A container that was started warm carries only a placeholder attempt ID. Its real attempt is looked up in
+// m.warmAttempts, or else in the records on disk. If the records can't be read, the container counts as needed, because
+// it may have an attempt.
 func (m *Manager) unclaimed(found []Summary, keep func(task.AttemptID) bool) (ids []string, err error) {
 	var recorded map[string]task.AttemptID // read once, if needed
 	for _, c := range found {
 		t, ok := c.AttemptID, c.AttemptID != task.AttemptID{}
 		if ok && isWarmAttemptID(t) {
-			owner, known := m.owners.owner(t)
-			if known && owner == (task.AttemptID{}) {
+			attempt, known := m.warmAttempts.lookUp(t)
+			if known && attempt == (task.AttemptID{}) {
 				continue
 			}
 			if !known && recorded == nil && err == nil {
@@ -118,12 +118,12 @@ func (m *Manager) unclaimed(found []Summary, keep func(task.AttemptID) bool) (id
 			switch {
 			case !known:
 				t, ok = recorded[c.ID]
-			case !keep(owner):
+			case !keep(attempt):
 				// It is safe to forget the container already. If its removal fails, the next Reap tries again.
-				m.owners.remove(t)
+				m.warmAttempts.remove(t)
 				ok = false
 			default:
-				t = owner
+				t = attempt
 			}
 		}
 		if !ok || !keep(t) {
@@ -155,36 +155,35 @@ func RemoveAll(ctx context.Context, ids []string, remove func(context.Context, s
 	return gone, errors.Join(errs...)
 }
 
-// warmOwners knows the warm containers that this process made, and which attempt each one
-// was bound to.
-type warmOwners struct {
+// warmAttempts tracks the warm containers that this process has made, and the attempt that each one runs.
+type warmAttempts struct {
 	mu sync.Mutex
-	// owners maps a warm container's placeholder ID to its attempt, or to the zero ID while it has no attempt.
-	owners map[task.AttemptID]task.AttemptID
+	// byPlaceholder maps a warm container's placeholder ID to its attempt, or to the zero ID while it has no attempt.
+	byPlaceholder map[task.AttemptID]task.AttemptID
 }
 
-// bind records that the warm container with the placeholder ID warm belongs to the attempt owner. For a container that
-// is about to be made, owner is the zero ID.
-func (p *warmOwners) bind(warm, owner task.AttemptID) {
+// bind records which attempt a warm container runs. The parameter warm is the container's placeholder ID. For a
+// container that is about to be made, attempt is the zero ID.
+func (p *warmAttempts) bind(warm, attempt task.AttemptID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.owners == nil {
-		p.owners = map[task.AttemptID]task.AttemptID{}
+	if p.byPlaceholder == nil {
+		p.byPlaceholder = map[task.AttemptID]task.AttemptID{}
 	}
-	p.owners[warm] = owner
+	p.byPlaceholder[warm] = attempt
 }
 
-// owner returns the attempt of a warm container, or the zero ID if the container has none. known is false if p does not
-// track the container.
-func (p *warmOwners) owner(warm task.AttemptID) (owner task.AttemptID, known bool) {
+// lookUp returns the attempt of a warm container, or the zero ID if the container has none. known is false if p does
+// not track the container.
+func (p *warmAttempts) lookUp(warm task.AttemptID) (attempt task.AttemptID, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	owner, known = p.owners[warm]
-	return owner, known
+	attempt, known = p.byPlaceholder[warm]
+	return attempt, known
 }
 
-func (p *warmOwners) remove(warm task.AttemptID) {
+func (p *warmAttempts) remove(warm task.AttemptID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.owners, warm)
+	delete(p.byPlaceholder, warm)
 }

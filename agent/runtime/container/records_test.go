@@ -72,7 +72,7 @@ func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	}
 	driver := &listedDriver{containers: []Summary{warm("mine"), warm("recorded"), warm("new")}}
 	m := NewManager(Config{Driver: driver, Dirs: NewDirs(t.TempDir(), "")})
-	m.owners.bind(warm("new").AttemptID, task.AttemptID{})
+	m.warmAttempts.bind(warm("new").AttemptID, task.AttemptID{})
 	other := Dir{record: filepath.Join(m.cfg.Dirs.root,
 		DirPrefix(task.AttemptID{Task: "other", Attempt: 1, Epoch: 2})+"1"+recordSuffix)}
 	if err := other.write(Record{Container: "recorded"}); err != nil {

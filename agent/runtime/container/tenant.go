@@ -43,11 +43,11 @@ func (t tenant) Cgroup() string { return t.c.procs.cgroup }
 func (t tenant) LimitPids(most int64) error { return t.c.limits.limitPids(most) }
 
 // Warn implements runtime.Tenant.
-func (t tenant) Warn(why string) error {
+func (t tenant) Warn(reason string) error {
 	// Processes of the container are about to be killed. Thaw the container if it is paused, because frozen processes
 	// do not die under cgroup v1.
-	t.c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, why))
-	return t.c.dir.addShortage(why)
+	t.c.pause.interrupt(fmt.Errorf("%w: %s", runtime.ErrSaveLater, reason))
+	return t.c.dir.addShortage(reason)
 }
 
 // WasWarned implements runtime.Tenant.
@@ -72,9 +72,9 @@ func (c *container) shortageOf(exit runtime.Exit) string {
 	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 && exit.Code == 0 {
 		return ""
 	}
-	why, at := c.dir.lastShortage()
-	if task.IsShortage(why) && (exit.Code != KilledCode || exit.StartedAt.Add(exit.Run).Sub(at) < shortageExplains) {
-		return why
+	reason, at := c.dir.lastShortage()
+	if task.IsShortage(reason) && (exit.Code != KilledCode || exit.StartedAt.Add(exit.Run).Sub(at) < shortageExplains) {
+		return reason
 	}
 	if reserved := c.resources.MemoryReservation; reserved != 0 && c.procs.hadOOMKill() && cgroup.StayedBelowMemoryLimit(c.procs.cgroup) {
 		return fmt.Sprintf("%s, and the kernel killed a process of this task, which had reserved %s: use less, or raise resources.memory_reservation",
@@ -83,9 +83,9 @@ func (c *container) shortageOf(exit runtime.Exit) string {
 	return ""
 }
 
-// addShortage appends the line why to the container's shortage file, initwire.Shortages. Each line of that file tells
-// the task's owner why the agent has killed processes of the task.
-func (h Dir) addShortage(why string) error {
+// addShortage appends a line to the container's shortage file. Each line of that file tells the task's owner why the
+// agent has killed processes of the task.
+func (h Dir) addShortage(reason string) error {
 	path, flags := filepath.Join(h.Path, initwire.Shortages), os.O_WRONLY|os.O_CREATE|os.O_APPEND
 	if info, err := os.Stat(path); err == nil && info.Size()+initwire.MaxShortage > maxShortages {
 		flags |= os.O_TRUNC
@@ -94,14 +94,14 @@ func (h Dir) addShortage(why string) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(why[:min(len(why), initwire.MaxShortage-1)] + "\n")
+	_, err = f.WriteString(reason[:min(len(reason), initwire.MaxShortage-1)] + "\n")
 	// Chmod is needed, because the agent's umask could make the file unreadable for the container.
 	return errors.Join(err, f.Chmod(0o644), f.Close())
 }
 
 // lastShortage returns the last line of the container's shortage file, and the time when that line was added. It
 // returns zero values if the file does not exist.
-func (h Dir) lastShortage() (why string, at time.Time) {
+func (h Dir) lastShortage() (reason string, at time.Time) {
 	path := filepath.Join(h.Path, initwire.Shortages)
 	info, err := os.Stat(path)
 	if err != nil {

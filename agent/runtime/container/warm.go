@@ -36,7 +36,7 @@ type warmState struct {
 	// attemptID is the placeholder ID with which the container was built. It stays the same after Bind, because a
 	// container's labels can't be changed.
 	attemptID task.AttemptID
-	owners    *warmOwners
+	attempts  *warmAttempts
 	conn      *initConn
 	gone      chan struct{} // gone is closed when the container can no longer be given to an attempt.
 	ended     chan struct{} // ended is closed when the method watch returns.
@@ -61,17 +61,17 @@ func (m *Manager) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.Wa
 		return nil, fmt.Errorf("start a warm container: image %q is not a full id", p.Shape.Image)
 	}
 	b := &warmState{attemptID: task.AttemptID{Task: task.ID(warmPrefix + strings.ToLower(rand.Text()))},
-		owners: &m.owners, gone: make(chan struct{}), ended: make(chan struct{})}
+		attempts: &m.warmAttempts, gone: make(chan struct{}), ended: make(chan struct{})}
 	// Register the container before it exists, so that the periodic cleanup (Reap) does not remove it.
-	m.owners.bind(b.attemptID, task.AttemptID{})
+	m.warmAttempts.bind(b.attemptID, task.AttemptID{})
 	c, err := m.build(ctx, b.attemptID, p.Shape, false)
 	if err != nil {
-		b.disown()
+		b.untrack()
 		return nil, err
 	}
 	c.lease.current = p.Deadline
 	if err := c.prepareWarm(ctx, b); err != nil {
-		b.disown() // If c.Remove fails below, the periodic cleanup (Reap) removes the container.
+		b.untrack() // If c.Remove fails below, the periodic cleanup (Reap) removes the container.
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("start warm container %s: %w", c.procs, err), c.Remove(undo))
@@ -128,10 +128,10 @@ func (b *warmState) watch(life context.Context, link *link) {
 	close(b.ended)
 }
 
-// disown makes the Manager forget the container, so that Reap may remove it. b may be nil.
-func (b *warmState) disown() {
+// untrack makes the Manager forget the container, so that Reap may remove it. b may be nil.
+func (b *warmState) untrack() {
 	if b != nil {
-		b.owners.remove(b.attemptID)
+		b.attempts.remove(b.attemptID)
 	}
 }
 
@@ -185,7 +185,7 @@ func (p warmContainer) Remove(ctx context.Context) error {
 		return nil
 	}
 	b.markGone()
-	b.disown()
+	b.untrack()
 	return p.c.Remove(ctx)
 }
 
@@ -211,13 +211,13 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 	}
 	if err != nil {
 		if first {
-			b.disown()
+			b.untrack()
 		}
 		return nil, fmt.Errorf("bind container %s: %w", c.procs, err)
 	}
 	c.dir = moved
 	c.assign(o, request)
-	b.owners.bind(b.attemptID, o.AttemptID)
+	b.attempts.bind(b.attemptID, o.AttemptID)
 	b.mu.Lock()
 	b.bound = true
 	b.mu.Unlock()

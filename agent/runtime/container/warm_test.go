@@ -109,10 +109,10 @@ func TestClaimsEnd(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
 	found := []Summary{{ID: "p", AttemptID: place}}
-	r.owners.bind(place, owner)
+	r.warmAttempts.bind(place, owner)
 	for _, claimed := range []bool{true, false} {
 		ids, err := r.unclaimed(found, func(tok task.AttemptID) bool { return claimed && tok == owner })
-		if _, known := r.owners.owner(place); err != nil || known != claimed || (len(ids) == 0) != claimed {
+		if _, known := r.warmAttempts.lookUp(place); err != nil || known != claimed || (len(ids) == 0) != claimed {
 			t.Errorf("claimed %v: got %v, %v, known %v", claimed, ids, err, known)
 		}
 	}

@@ -27,9 +27,9 @@
 // The agent extends a container's deadline whenever the lease is renewed. The fence learns of the new deadline up to a
 // second later. If the agent crashes in between, the older deadline stays in force.
 //
-// This also applies when a task starts in a warm container. The fence confirmed a deadline while the container was
-// waiting for a task, so the program may start before the fence knows the task's deadline. After a crash, the fence may
-// then kill the program up to 6 s before its lease expires, but never in the program's first 2 s. Package container
-// ensures both bounds: before it starts the program, it waits for a new confirmation if the confirmed deadline is too
-// early (see updateFence there).
+// The same can happen when a task starts in a warm container. Such a container already has a confirmed deadline from
+// its time of waiting, and the program may start under that deadline before the fence learns the task's later one. If
+// the agent crashes at that moment, the fence kills the program at most 6 s before its lease expires, and never in the
+// program's first 2 s. If the old deadline is too early for that, package container waits for the fence to confirm the
+// new one before it starts the program.
 package fence

@@ -21,8 +21,9 @@ const (
 	// A node is not blamed for a failed attempt if there was a sign of a shared cause after the attempt was placed, or
 	// up to sharedWithin before that.
 	sharedWithin = 10 * time.Second
-	// aloneAfter is how long a source must fail on several nodes, while it works on others, before the failing nodes
-	// are blamed. At first, a registry that throttles looks the same as broken nodes.
+	// aloneAfter applies when downloads from a registry or object store fail on several nodes, but work on others. It
+	// is how long that must last before the failing nodes are blamed. At first, a registry that throttles looks the
+	// same as broken nodes.
 	aloneAfter = time.Minute
 	// A node is avoided for slowAvoided after a failed start that has taken slowStart or more. The node has just become
 	// empty, and would otherwise be filled with tasks that hang as long.

@@ -22,9 +22,10 @@ import (
 )
 
 const (
-	// A host's certificate is valid from validFor before its creation until validFor after it. The early start lets a
-	// program whose clock is behind accept the certificate. A certificate is replaced once it is older than validFor/2.
-	validFor = 7 * 24 * time.Hour
+	// validity is how long a host's certificate stays valid after its creation. The certificate is backdated by the
+	// same time, so that a program whose clock is behind accepts it. It is replaced when half of its validity has
+	// passed.
+	validity = 7 * 24 * time.Hour
 	// maxCachedCerts is how many host certificates are cached for one task.
 	maxCachedCerts = 128
 )
@@ -91,14 +92,14 @@ func (a *Authority) PEM() []byte {
 // For returns a certificate for one host name. The certificate lists no other name, so that no client reuses the
 // connection for requests to another host.
 func (a *Authority) For(name string) (*tls.Certificate, error) {
-	if cert, ok := a.issued.Get(name); ok && time.Until(cert.Leaf.NotAfter) > validFor/2 {
+	if cert, ok := a.issued.Get(name); ok && time.Until(cert.Leaf.NotAfter) > validity/2 {
 		return cert, nil
 	}
 	template := &x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"ECS"}},
 		DNSNames:              []string{name},
-		NotBefore:             time.Now().Add(-validFor),
-		NotAfter:              time.Now().Add(validFor),
+		NotBefore:             time.Now().Add(-validity),
+		NotAfter:              time.Now().Add(validity),
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
