@@ -56,8 +56,9 @@ func (a *Agent) recover() error {
 }
 
 // discard deletes the journal records and the output of the attempts that the agent did not take over after a restart.
-// The caller must have removed their containers first. If the agent's own lease has survived the restart, the agent has
-// taken over every attempt, so there are no such containers.
+//
+// The caller must first remove the containers of those attempts. It may skip that step if the agent's registration with
+// the leader is still valid after the restart, because the agent has then taken over every attempt.
 func (a *Agent) discard() error {
 	a.lease.Save()
 	for _, record := range a.unadopted {
@@ -86,16 +87,17 @@ func (s *supervisor) adopt(left journal.Record, outputAddr string) (taken bool, 
 			r.Log().Warn("the lease of an attempt of an earlier run has lapsed")
 			return
 		}
-		// Protect the attempt's output files. Agent.discard deletes the unfinished output that nobody has reopened, and
-		// may run before this attempt has reopened its own.
+		// Mark the attempt's output files as still needed. After a restart, Agent.discard deletes all unfinished output
+		// files that no attempt has reopened. It may run before this attempt has had time to reopen its files.
 		s.spool.Keep(left.Output)
 		s.launch(m)
 	})
 	return taken, err
 }
 
-// restore sends the leader a result that the agent's previous process has stored in the journal. If the result says
-// where to fetch the task's output, restore replaces that address with the current one, outputAddr.
+// restore takes the result of an attempt that ended before the agent restarted, and sends it from the journal to the
+// leader. The result may contain the address at which this agent serves the task's output. That address may have
+// changed with the restart, so restore replaces it with outputAddr.
 func (s *supervisor) restore(m *attempt, left journal.Record, outputAddr string) {
 	m.Abandon(nil) // The attempt's program has already ended, so there is nothing left to run.
 	m.ended, m.hasResult, m.done = true, true, true

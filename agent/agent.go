@@ -90,8 +90,8 @@ type Config struct {
 	// OpenStore opens the object store for task results, at the URL that the leader has sent. It must not wait for the
 	// network. If OpenStore is nil, this node keeps all results on its own disk.
 	OpenStore func(url string) (objectstore.Store, error)
-	// Controls returns the known gRPC addresses of control nodes, and a channel that is closed when the addresses may
-	// have changed.
+	// Controls returns the gRPC addresses of the known control nodes. It also returns a channel, which is closed when
+	// that list may have changed.
 	Controls func() (addrs []string, changed <-chan struct{})
 	// Dial creates a connection to a control node, with TLS and keepalive. It may return before the connection is
 	// established.
@@ -276,8 +276,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 // or when ctx ends. Until the process exits, the agent keeps its lease and continues all its other work.
 func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
-// crashIfKilled simulates the death of the process if ctx was cancelled with ErrKilled. To do so, it stops all writes
-// to the journal and to the task output on disk, and returns ErrKilled. In any other case it returns nil.
+// crashIfKilled lets tests simulate a killed agent process. If ctx was cancelled with the cause ErrKilled, it stops all
+// further writes of the journal and of task output to the disk, and returns ErrKilled. Otherwise it returns nil.
 func (a *Agent) crashIfKilled(ctx context.Context) error {
 	if !errors.Is(context.Cause(ctx), ErrKilled) {
 		return nil
@@ -290,8 +290,9 @@ func (a *Agent) crashIfKilled(ctx context.Context) error {
 // prepare waits until the container engine works, and takes over the attempts of the agent's previous process. It
 // returns false if ctx ends first.
 //
-// prepare ends the attempts that it does not take over. The agent must list every running attempt when it connects to
-// the leader, and it can list only those that it has taken over.
+// prepare ends every attempt that it does not take over. Otherwise that attempt would keep running without the leader's
+// knowledge: when the agent connects, it must tell the leader about all running attempts, but it can list only those
+// that it has taken over.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	for {
@@ -329,11 +330,13 @@ func (a *Agent) prepareOnce(ctx context.Context) error {
 	}
 	a.health.SetEngine(engine)
 	if a.lease.Resumable() {
-		// The agent's lease has survived the restart. Remove the previous process's leftover containers in the
-		// background, because waiting for that on a busy machine could let the lease expire.
+		// The agent's lease has survived the restart. The previous agent process may have left containers that are no
+		// longer needed. Remove them in the background, because on a busy machine the lease could expire during the
+		// removal.
 		//
-		// This is safe, because none of those containers runs an attempt. The lease survives only if the journal is
-		// intact, so the agent has already taken over every running attempt.
+		// It is safe to go on meanwhile, because no attempt runs in those containers. The lease is stored in the
+		// journal on disk, together with the running attempts, and survives only if that journal is intact. So the
+		// agent has already taken over every running attempt.
 		wait.Notify(a.supervisor.leftovers)
 	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)

@@ -310,8 +310,9 @@ func TestRemovalIsRepeatedAndNeverHoldsUpTheResult(t *testing.T) {
 func TestContainerThatCanNotBeRemovedIsLeftToTheSweeper(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
-		// The sweeper removes leftover containers once a minute, and on request. Shift the test by a few seconds, so
-		// that the agent does not give up on the removal just as a regular sweep is due.
+		// The agent gives up on removing the container after 10 minutes, and must then request a cleanup (a sweep) at
+		// once. A sweep also runs every minute without a request. Wait 7 s first, so that no regular sweep is due at
+		// that moment and hides a missing request.
 		time.Sleep(7 * time.Second)
 		c.engine.fail("remove", errors.New("device or resource busy"))
 		tok := c.assign("t1", command("exit 0"))

@@ -57,8 +57,8 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
 }
 
-// startWait is how long a call into an attempt's container, such as Tunnel, waits for the attempt's program to start.
-// The wait is needed because the caller may learn of the attempt before this node does.
+// startWait is how long Tunnel and similar methods wait for an attempt's program to start. They have to wait because a
+// request for an attempt can arrive before the leader has told this node about that attempt.
 const startWait = 3 * time.Second
 
 // Tunnel opens a stream to ecs-helper, the process that serves requests inside an attempt's container. Tunnel

@@ -31,8 +31,9 @@ func TestResultIsWrittenDownInTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				// Let the agent hear from the leader again after the test's clock has left 0. The journal stores the
-				// time of the last contact. A restarted agent would read 0 as "never", and would not resume its lease.
+				// The test's clock starts at 0, so the agent's first contact with the leader is at time 0. Wait for a
+				// later contact. The journal stores the time of the last contact, and a restarted agent would take 0 to
+				// mean "never" and treat its attempts' leases as expired.
 				time.Sleep(2 * time.Second)
 				c.settings(func() { c.noAcks = true })
 				tok := c.assign("t1", command(tt.script))

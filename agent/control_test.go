@@ -26,9 +26,10 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 		return err
 	}
 	c := n.cluster
-	// Ignore a connection that the agent has given up long ago. When a network outage ends, the simulated network still
-	// delivers such a connection's first message (the Hello), and then closes the stream. The short sleep fails if the
-	// stream is closed. A real leader detects an outdated Hello by its field "replaces" instead.
+	// Ignore a stale connection, which the agent gave up during a network outage. When the outage ends, the simulated
+	// network still delivers the connection's first message (the Hello), and then closes the stream. wait.Sleep detects
+	// that, because it returns an error if the stream is closed. A real leader uses a different check: it recognizes a
+	// stale Hello by the field Hello.Replaces.
 	if c.net.Dropped() > 0 && wait.Sleep(stream.Context(), time.Nanosecond) != nil {
 		return nil
 	}

@@ -87,7 +87,7 @@ func (u imageUsers) Release(ctx context.Context, id string) { u.warm.Release(ctx
 // Running returns the digests of the images that attempts may still use, by owner. It implements images.Users.
 func (u imageUsers) Running() map[string][]string {
 	digests := make(map[string][]string)
-	// The error is ignored: do fails only after the supervisor has stopped, and then no attempt is running.
+	// The error is ignored. The call fails only after the supervisor has stopped, and then no attempt is running.
 	_ = u.supervisor.do(func() {
 		for _, m := range u.supervisor.attempts {
 			digest, owner := m.Image().Digest, m.Owner()

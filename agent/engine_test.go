@@ -20,10 +20,16 @@ import (
 	"ecs/internal/wait"
 )
 
-// engine is a container engine in which every call can be made to hang or fail.
-// Spec.Command is a script with the steps print TEXT, sleep DURATION, spew BYTES, exit
-// CODE, write BYTES, trap, oom and vanish, separated by ";". After "trap" a stop signal only ends the
-// current sleep.
+// engine is a fake container engine in which every call can be made to hang or fail. It runs Spec.Command as a script
+// whose steps are separated by ";":
+//   - "print WORD" writes the word to stdout.
+//   - "spew N" writes N zero bytes to stdout.
+//   - "write N" uses up N bytes of the fake disk.
+//   - "sleep DURATION" waits. A stop signal during the wait ends the program.
+//   - "trap" makes later stop signals end only the current sleep, and not the program.
+//   - "exit CODE" ends the program with that exit code.
+//   - "oom" ends the program as if it had run out of memory.
+//   - "vanish" ends the program as if its container had been removed from outside the agent.
 type engine struct {
 	mu         sync.Mutex
 	containers map[task.AttemptID]*container
@@ -356,8 +362,11 @@ func (c *container) end() {
 	}
 }
 
-// library is a set of images: "slow" never arrives, "missing" does not exist, and all
-// others are available.
+// library is a fake image cache. Every image is available, except for these names:
+//   - "slow" never arrives.
+//   - "missing" does not exist.
+//   - "too-large" does not fit on the disk.
+//   - "broken" fails with an error from the engine.
 type library struct {
 	mu   sync.Mutex
 	held []string

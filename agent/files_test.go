@@ -71,8 +71,8 @@ func TestFilesAreAwaited(t *testing.T) {
 		}
 		hanging := make(chan error)
 		go func() { hanging <- c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], nil)) }()
-		// After this second pause, the attempt has waited for 100 seconds in total. It still accepts files, because
-		// each piece of the uploads above has restarted its one-minute timeout.
+		// The two sleeps add up to 100 seconds, which exceeds the attempt's one-minute timeout for input data. The
+		// attempt still accepts files, because the data of the uploads above has restarted that timeout.
 		time.Sleep(50 * time.Second)
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good, io.EOF)); err != nil {
 			t.Errorf("got %v, want the files taken", err)

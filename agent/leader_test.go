@@ -74,8 +74,8 @@ type cluster struct {
 	oldTerm  bool // If oldTerm is set, the leader answers a Hello with an outdated Raft term.
 
 	slowWelcome time.Duration // slowWelcome is how long the leader waits before it answers the agent's Hello message.
-	// If enforceLease is set, the leader ends the agent's registration (sets expired) once it has not responded to the
-	// agent for task.DefaultLease + task.LeaseMargin.
+	// If enforceLease is set, the leader lets the agent's registration expire, as a real leader does. That happens when
+	// the leader's last response to the agent is at least task.DefaultLease + task.LeaseMargin old.
 	enforceLease bool
 	lastResponse map[uint64]time.Time // lastResponse holds, by epoch, when the leader last responded to the agent.
 	onHello      func(hello)          // onHello is called with every Hello that the leader receives.
@@ -228,7 +228,7 @@ func (c *cluster) connected(limit time.Duration) {
 // pause moves the agent's clock forward by d, as if the agent's process had been suspended for that long.
 func (c *cluster) pause(d time.Duration) { c.skew.Add(int64(d)) }
 
-// settings calls change under the cluster's lock, so that a test can alter the leader's behaviour.
+// settings runs the given function under the cluster's lock, so that a test can change the leader's behaviour.
 func (c *cluster) settings(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -246,7 +246,8 @@ func (c *cluster) seen(read func()) {
 
 func (c *cluster) now() time.Time { return time.Now() }
 
-// assign tells the agent to run the first attempt of a task. It returns the attempt's id, which includes c.epoch.
+// assign tells the agent to run the first attempt of a task, and returns the attempt's id. The id includes the epoch,
+// the number that the leader has given to the agent's current registration.
 func (c *cluster) assign(id string, spec task.Spec) task.AttemptID {
 	c.t.Helper()
 	c.connected(10 * time.Second)

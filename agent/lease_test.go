@@ -19,8 +19,7 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// fenced is the time after the last contact by which an attempt with the default lease
-// must have ended.
+// fenced is the longest time that an attempt with the default lease may keep running without contact with the leader.
 const fenced = task.DefaultLease - task.FenceAhead
 
 func TestLostLeaseEndsEveryDefaultAttempt(t *testing.T) {
@@ -100,8 +99,9 @@ func TestAttemptLapsingDuringRegistrationVoidsIt(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		c.cutOff()
 		time.Sleep(task.DefaultLease)
-		// Make the attempt's lease run out while the agent is registering. The network is repaired 4 s before the lease
-		// runs out. The agent sends its Hello within 3.5 s, and the leader takes another 4.5 s to answer.
+		// Make the attempt's lease run out while the agent is registering with the leader. The network is repaired 4 s
+		// before the attempt is due to be killed. The agent sends its registration request (Hello) within 3.5 s, so the
+		// attempt is still running then. The leader takes 4.5 s to respond, so the response comes too late.
 		c.settings(func() { c.slowWelcome = 4500 * time.Millisecond })
 		_, age := c.agent.lease.State()
 		time.Sleep(time.Minute - task.FenceAhead - age - 4*time.Second)
@@ -257,8 +257,8 @@ func TestExpiredEpochEndsAttemptsAndRegistersAnew(t *testing.T) {
 	})
 }
 
-// slowRemovals is a log handler that makes a failed removal from the journal slow. When the journal logs the failure,
-// the handler blocks for a minute, and then signals seen.
+// slowRemovals is a log handler that delays the journal when it fails to remove an attempt. The handler blocks for a
+// minute on the log message about that failure, and then notifies the test through its channel.
 type slowRemovals struct {
 	slog.Handler
 	seen chan struct{}

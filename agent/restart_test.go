@@ -165,13 +165,14 @@ func TestNoByteIsLostOrDoubledOverRestarts(t *testing.T) {
 		t.Run(fmt.Sprint(max), func(t *testing.T) {
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
-				// The restarted agent takes over the task only if the saved time of its last contact with the leader is
-				// not 0, which means "never". The test's clock starts at 0, so wait for a later heartbeat.
+				// Wait for a heartbeat at a time later than 0, which is where the test's clock starts. The agent saves
+				// the time of its last contact with the leader, and treats 0 as "no contact". After a restart, it would
+				// then not take over the task.
 				time.Sleep(2 * time.Second)
 				tok := c.assign("t1", task.Spec{Image: "i", Command: append(slices.Clone(script), "exit", "0"), MaxOutput: int64(max)})
 				for i := range 6 {
-					// The first round skips the sleep, so that the agent is killed before it has written the program's
-					// output to disk.
+					// The first round skips these 2 seconds, so that the agent is killed before it has written the
+					// program's output to disk.
 					if i > 0 {
 						time.Sleep(2 * time.Second)
 					}
@@ -391,8 +392,9 @@ func TestContainerThatVanishedMeanwhileIsInterrupted(t *testing.T) {
 func TestOutputIsSecuredBeforeItsContainerIsEnded(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		c.connected(5 * time.Second)
-		// The restarted agent takes over the task only if the saved time of its last contact with the leader is not 0,
-		// which means "never". The test's clock starts at 0, so wait for a later heartbeat.
+		// Let a heartbeat happen after time 0, at which the test's clock starts. The agent saves the time of its last
+		// contact with the leader, and treats 0 as "no contact". With a saved time of 0, the restarted agent would not
+		// take over the task.
 		time.Sleep(2 * time.Second)
 		tok := c.assign("t1", command("echo out;sleep 1h"))
 		time.Sleep(runningAfter / 2)

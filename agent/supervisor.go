@@ -50,7 +50,8 @@ type supervisor struct {
 	attempts    map[task.AttemptID]*attempt
 	recent      recent
 	liveRunners int // liveRunners counts the runners whose goroutine has not ended.
-	// leaving means that the node is leaving the cluster. Only sandboxes may still start (see Assign).
+	// leaving means that the node is leaving the cluster. It then starts no new attempts except sandboxes, because the
+	// leader would not retry a sandbox elsewhere. Such a sandbox starts here and is then moved to another node.
 	leaving bool
 	closed  bool // closed means that no more attempts are started.
 	waiters []*waiter
@@ -123,8 +124,8 @@ func (s *supervisor) do(f func()) error {
 	}
 }
 
-// checkWaiters wakes the waiters whose condition holds. It also updates the counts of running attempts and pending
-// removals.
+// checkWaiters wakes each goroutine that is blocked in await and whose condition is now true. It also updates the
+// counts of running attempts and of containers that have yet to be removed.
 func (s *supervisor) checkWaiters() {
 	running, removing := 0, 0
 	for _, m := range s.attempts {
@@ -172,9 +173,9 @@ func (s *supervisor) await(ctx context.Context, cond func() bool) error {
 // Assign starts an attempt. It ignores an attempt that it already knows. It also ignores an attempt that was assigned
 // under another epoch, that is, under another registration of this node with the leader.
 //
-// While the node is leaving the cluster, Assign starts only sandboxes, which are then moved to another node. A sandbox
-// is at_most_once, so the leader would not run an ignored one elsewhere. Once takeSandboxes has returned an empty list,
-// Assign ignores sandboxes too.
+// While the node is leaving the cluster, Assign ignores all attempts except sandboxes. A sandbox is at_most_once, so
+// the leader would not retry it elsewhere. It is therefore started here, and then moved to another node. Once no
+// sandbox is left to move (see takeSandboxes), Assign ignores new sandboxes too.
 func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
 		if s.closed || s.leaving && !a.Spec.Idle || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
@@ -191,8 +192,8 @@ func (s *supervisor) Assign(a runner.Assignment) error {
 	})
 }
 
-// launch starts the runner of an attempt. The caller must already have added the attempt to the node's lease, so that
-// the attempt is killed if the node loses contact with the leader for too long.
+// launch starts the runner of an attempt. The caller must already have registered the attempt with s.lease.Hold, so
+// that the attempt is killed if the node loses contact with the leader for too long.
 func (s *supervisor) launch(m *attempt) {
 	s.attempts[m.id] = m
 	s.claimed.Store(m.id, true)
@@ -229,8 +230,11 @@ func (s *supervisor) done(m *attempt, leftover bool) {
 	s.forgetIfDone(m)
 }
 
-// forgetIfDone deletes an attempt's files once the leader has acknowledged the result. It drops the attempt from
-// s.attempts once the runner has returned and no result remains to be acknowledged.
+// forgetIfDone takes each of two cleanup steps as soon as it is due:
+//   - Once the leader has acknowledged the attempt's result, it starts to erase the attempt's data from the
+//     disk.
+//   - Once the runner has returned, it drops the attempt from s.attempts. If the attempt has a result, the
+//     leader must have acknowledged that result first.
 func (s *supervisor) forgetIfDone(m *attempt) {
 	if m.hasResult && m.acked && !m.eraseStarted {
 		m.eraseStarted = true
@@ -343,8 +347,9 @@ func (s *supervisor) claims(id task.AttemptID) bool {
 	return claimed
 }
 
-// leave stops the supervisor from starting new attempts, because the node is leaving the cluster. The leader can retry
-// those tasks elsewhere. It never retries a sandbox, so sandboxes still start here, and are then moved to another node.
+// leave makes the supervisor ignore newly assigned attempts, because the node is leaving the cluster. The leader can
+// retry their tasks on other nodes. Sandboxes are the exception, because the leader never retries a sandbox. A newly
+// assigned sandbox still starts here, and is then moved to another node.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
 // takeSandboxes returns the running sandboxes, so that the caller can move them off this node before it leaves the

@@ -6,19 +6,23 @@ import (
 )
 
 const (
-	// firstTryTimeout is how long a reservation waits for disk space if its task can still go to another node. It also
-	// limits how long a reservation that fits waits for the removal of an unused image.
+	// firstTryTimeout is how long a reservation waits for disk space if its task can still go to another node.
+	//
+	// It also limits a second wait. Even if there is enough space, a reservation may wait while unused images are
+	// removed, so that running tasks keep some free space. That wait ends after firstTryTimeout without progress (a
+	// removed image or an ended download).
 	firstTryTimeout = 5 * time.Second
 	// reservationLifetime is how long granted space stays reserved. After that time, other reservations may use the
 	// space. Without this limit, a deliberately slow image registry could block the space for as long as it liked.
 	reservationLifetime = 30 * time.Second
 )
 
-// admit decides about the waiting reservations, oldest first. The result answers holds an action for each one that is
-// granted or refused. The result unmet lists those that keep waiting because the disk has too little free space.
+// admit decides, for each waiting reservation, whether to grant it, refuse it or let it wait. The oldest goes first.
+// admit returns an action for each reservation that it grants or refuses. It also returns the reservations that keep
+// waiting because the disk has too little free space.
 //
-// The parameter earlier holds the actions that Decide has chosen so far. The parameter freeing is true if space is
-// being freed without evicting a task, for example by removing unused images.
+// The first argument holds the actions that Decide has chosen so far. The second is true if space is being freed
+// without evicting a task, for example by removing unused images.
 func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []*ReservationState) {
 	// The loops below update the reservations, so that each decision takes the previous ones into account. They work on
 	// a copy, because the caller's state must not change.
@@ -26,7 +30,8 @@ func (s State) admit(earlier []Action, freeing bool) (answers []Action, unmet []
 	for _, a := range earlier {
 		switch a.Step {
 		case RevokeSaveCopy, RevokeDownload:
-			// The reservation is being revoked. Mark it as not waiting, so that the next loop does not also answer it.
+			// The reservation is being revoked. Mark it as not waiting, so that the next loop does not grant or refuse
+			// it as well.
 			s.Reservations[a.Index].WaitingSince = time.Time{}
 		case DropPartial:
 			s.Cache.Running = DropPartial
@@ -60,27 +65,31 @@ func (r *ReservationState) recordAnswer(err error, now time.Time) {
 	}
 }
 
-// answer decides about the reservation r. If wait is true, r keeps waiting for disk space. Otherwise r is granted if
-// err is nil, and refused if it is not.
+// answer decides what happens to r, a request for disk space. There are three possible results:
 //
-// The parameter freeing is true if space is being freed without evicting a task.
+//   - (true, nil): r keeps waiting.
+//   - (false, nil): r is granted.
+//   - (false, an error): r is refused.
+//
+// The parameter freeing is true if space is being freed without evicting a task, for example by removing unused images.
 func (s *State) answer(r *ReservationState, freeing bool) (wait bool, err error) {
 	fits := s.has(s.neededFor(r).plus(s.reservedByOthers(r)))
 	switch {
 	case !s.couldHold(r.Need):
 		return false, ErrNoSpace
 	case freeing && !s.has(s.wantedFor(r)) && s.timeWithoutProgress(r) < firstTryTimeout:
-		// Wait while unused images are removed. If r were granted now, the new files would leave running tasks too
-		// little free space.
+		// Wait while space is being freed, for example by removing unused images. If r were granted now, the files
+		// written for r would leave too little free space for the running tasks.
 		return true, nil
 	case fits && s.mayBegin(r):
 		return false, nil
 	case r.Kind == SaveCopy:
-		// A sandbox can also be saved without a temporary copy of its files, so r is refused instead of waiting.
+		// Refuse the reservation instead of making it wait. It is for a temporary copy of a sandbox's files, and the
+		// sandbox can also be saved without that copy.
 		return false, ErrNoSpace
 	case r.Kind == Download && r.granted():
-		// A running download must not wait for tasks to free space, because it would keep writing meanwhile. The
-		// download has to stop and ask again.
+		// A running download is asking for more space. It keeps writing while its request waits, so waiting for tasks
+		// to free space could fill the disk. The request is refused instead. The download has to stop and ask again.
 		return false, ErrNoSpace
 	case !r.LastResort && s.Now.Sub(r.WaitingSince) > firstTryTimeout:
 		return false, ErrTryElsewhere
@@ -110,8 +119,8 @@ func (s *State) neededFor(r *ReservationState) Amount {
 	return s.at(levelMinimum).plus(r.Need)
 }
 
-// wantedFor returns the target for the disk's free space while r is waiting. Unused images are removed until that much
-// is free.
+// wantedFor returns how much disk space should be free while the reservation r is waiting. Unused images are removed
+// until that much is free. A result of zero means that no image is removed for r.
 func (s *State) wantedFor(r *ReservationState) Amount {
 	switch {
 	case r.Kind == SaveCopy || !s.couldHold(r.Need):
@@ -132,8 +141,9 @@ func (s *State) reservedByOthers(r *ReservationState) (total Amount) {
 		if other == r || other.Kind == SaveCopy || !other.granted() || other.waiting() {
 			continue
 		}
-		// Normally, r may use the space of a reservation that is older than reservationLifetime. But if r is the retry
-		// of a download that has filled the disk, r must leave that space alone too, or it could fill the disk again.
+		// A reservation normally stops counting after reservationLifetime, so that a slow download cannot block the
+		// space forever. But if r retries a download that has filled the disk, older reservations count too. Otherwise
+		// r could fill the disk again.
 		if r.Overflowed || s.Now.Sub(other.GrantedAt) < reservationLifetime {
 			total = total.plus(other.Need)
 		}
@@ -148,8 +158,8 @@ func (s *State) mayBegin(r *ReservationState) bool {
 		return true
 	}
 	if s.Cache.Running == DropPartial {
-		// The container engine is deleting the leftovers of failed downloads, and would delete this download's
-		// unfinished layers too.
+		// The container engine is deleting the partial layers of failed downloads. If this download began now, the
+		// engine would delete its unfinished layers too.
 		return false
 	}
 	// Downloads that have run out of space before are retried one at a time. Their sizes are unknown, so two of them
@@ -168,13 +178,14 @@ func (s *State) tasksMayFree(r *ReservationState) bool {
 	return u.mustWaitForScans() || u.justifiesEvictionFor(r)
 }
 
-// otherTaskWillEnd reports whether some task will end by itself and free its space while r waits.
+// otherTaskWillEnd reports whether the reservation r can expect another task to end by itself and free disk space.
 func (s *State) otherTaskWillEnd(r *ReservationState) bool {
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool { return t.willEndWhileWaiting(r) })
 }
 
-// willEndWhileWaiting reports whether t will end by itself and free its space while r waits. The task that requested r
-// will not. Nor will a running sandbox, because it may stay for days.
+// willEndWhileWaiting reports whether the task t can be expected to end by itself and free its space while the
+// reservation r waits. It returns false for the task that is waiting for r, and for a task that still waits for its
+// image. It also returns false for a running sandbox, which may stay for days.
 func (t *Task) willEndWhileWaiting(r *ReservationState) bool {
 	return t.ID.Task != r.Task && t.HasImage && (!t.IsSandbox || t.ended())
 }

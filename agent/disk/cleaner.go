@@ -35,9 +35,9 @@ type Cache interface {
 	DropPartial(ctx context.Context) error
 	// RemoveUnused removes one image that no task uses. It returns false if it could remove none.
 	RemoveUnused(ctx context.Context) (removed bool)
-	// RemoveIdle removes one image that no task has used for a minute, and reports whether it did. The argument lack
-	// says how much disk space should be freed. If all such images together are much smaller than that amount, removing
-	// them would hardly help, so RemoveIdle removes nothing.
+	// RemoveIdle removes one idle image, and reports whether it did. An image is idle if no task has used it for a
+	// minute. The Amount says how much disk space should be freed. If only bytes are needed and all idle images
+	// together would free at most a quarter of them, RemoveIdle removes nothing, because that would hardly help.
 	RemoveIdle(ctx context.Context, lack Amount) (removed bool)
 }
 
@@ -56,7 +56,8 @@ type cleaner struct {
 	// partial is true if failed downloads may have left layers behind. It starts as true, because the agent's previous
 	// process may have left some.
 	partial bool
-	// dropAfter is the earliest time at which DropPartial may be tried again after a failure.
+	// dropAfter is the earliest time to retry deleting the layers that failed downloads have left behind. It is set
+	// when such a deletion fails.
 	dropAfter time.Time
 	// searchedAt is the start time of the last call of RemoveUnused that removed nothing. If a container is removed
 	// after this time, its image may have become unused without that call noticing.

@@ -18,8 +18,9 @@ const (
 	removalTimeout = 2 * time.Minute
 	// criticalRemovalTimeout replaces removalTimeout if the disk is about to be full.
 	criticalRemovalTimeout = 30 * time.Second
-	// recoveryTimeout is how long the disk must have had the minimum free space for a shortage to end. The shortage
-	// ends sooner if the free space rises well above the minimum, to levelRecovered.
+	// recoveryTimeout decides when a disk shortage ends. It ends once the free space has stayed at or above the
+	// required minimum for this long. It ends at once if the free space reaches 1.5 times that minimum
+	// (levelRecovered).
 	recoveryTimeout = time.Minute
 )
 
@@ -44,8 +45,9 @@ func Decide(s State) []Action {
 	if !freeing {
 		evictions = s.evictIfNeeded(unmet)
 	}
-	// A large reservation can require an eviction while the disk still has enough space for the temporary copies of
-	// saves. Cancel those saves first, because a save can be repeated.
+	// Before evicting a task, cancel the sandbox saves that keep a temporary copy on this disk, because a save can be
+	// retried. The first step above cancels them only if free space is low. But a large request for disk space can
+	// require an eviction even when free space is not low.
 	if cancellations := s.saveCancellations(); len(evictions) > 0 && len(cancellations) > 0 {
 		actions = append(actions, cancellations...)
 		evictions = nil
@@ -75,8 +77,9 @@ func (s *State) neededForTasks() Amount {
 
 func (s *State) isShort() bool { return !s.has(s.neededForTasks()) }
 
-// revocations returns the actions that cancel downloads and saves before they use up the space that tasks need. An
-// upload of input files is never cancelled, because an upload reserves the space for each piece before writing it.
+// revocations returns the actions that cancel disk writes before they use up the space that tasks need. It cancels two
+// kinds of writes: image downloads, and the temporary copies that are made when a sandbox's files are saved. It never
+// cancels an upload of input files, because an upload reserves the space for each piece before writing it.
 func (s *State) revocations() (actions []Action) {
 	if s.below(levelLow) {
 		actions = s.saveCancellations()
@@ -93,7 +96,8 @@ func (s *State) revocations() (actions []Action) {
 	return actions
 }
 
-// saveCancellations returns the actions that would cancel every save that has a temporary copy on the disk.
+// saveCancellations returns the actions that would free the disk space used for saving sandboxes. Saving a sandbox can
+// make a temporary copy of its files. Each action cancels one save, so that its copy is deleted.
 func (s *State) saveCancellations() (actions []Action) {
 	for i, r := range s.Reservations {
 		if r.Kind == SaveCopy && r.granted() && !r.revoked() {

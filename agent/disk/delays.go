@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// delayMemory is how long the Manager remembers that an owner has kept other owners waiting. An owner's total delay is
-// dropped once it has not grown for this long.
+// delayMemory is how long the Manager remembers that an owner has delayed other owners' tasks by filling the disk. An
+// owner's total delay is reset to zero when it has not grown for this long.
 const delayMemory = 10 * time.Minute
 
 // delays adds up how long each owner has kept other owners waiting. Before a sandbox is ended for filling the disk, it
@@ -21,8 +21,8 @@ func newDelays() delays {
 	return delays{total: map[string]time.Duration{}, lastAdded: map[string]time.Time{}}
 }
 
-// update adds the time since its previous call to the total of each owner whose sandbox is being evicted. The time
-// counts only if a different owner has tasks on the node, or has tasks queued for the node.
+// update adds the time since its previous call to the delay of each owner whose sandbox is being evicted. It does so
+// only if another owner is affected, which means that the other owner has tasks on the node or queued for it.
 func (d *delays) update(s *State) {
 	elapsed := s.Now.Sub(d.updatedAt)
 	d.updatedAt = s.Now

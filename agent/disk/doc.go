@@ -11,13 +11,13 @@
 //	free space below   what happens
 //	1/6 of the disk    Images that have been unused for a minute are removed.
 //	5.75 x minimum     Ended containers are removed at once. During a download, unused images are removed.
-//	2 x minimum        The layers of failed downloads are deleted. Saves that use a temporary copy are cancelled.
-//	                   Then unused images are removed, one at a time, until that much is free.
+//	2 x minimum        The layers of failed downloads are deleted. Saves with a temporary copy are cancelled.
+//	                   Then unused images are removed, one at a time, until 2 x minimum is free.
 //	1.25 x minimum     Running downloads are cancelled, and new ones wait for space.
 //	the minimum        A shortage begins. The node takes no new tasks, and input files wait for space.
 //	                   If nothing else can be removed, and tasks have filled the disk, one task is evicted.
 //	                   It belongs to the owner who uses the most space.
-//	1/4 x minimum      The disk is "about to be full". Evictions wait less, and grace periods are shorter.
+//	1/4 x minimum      The disk is "about to be full". Tasks are evicted sooner, and grace periods are shorter.
 //	1/16 x minimum     The disk is "full". Writes are assumed to fail, and no sandbox gets a grace period.
 //
 // A shortage ends when 1.5 times the minimum is free again, or when the minimum has been free for a minute.

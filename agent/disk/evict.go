@@ -10,8 +10,8 @@ const (
 	// scanTimeout limits how long the Manager waits for fresh scans of all tasks' files. After that time, it chooses
 	// the task to evict from the sizes known so far.
 	scanTimeout = 10 * time.Second
-	// slowScanTimeout replaces scanTimeout if the disk is not about to be full, and an unfinished scan could show that
-	// another owner uses the most space. Scanning millions of files takes minutes.
+	// slowScanTimeout replaces scanTimeout if an unfinished scan could change which owner's task is evicted, and the
+	// disk is not about to be full. It is long because scanning millions of files takes minutes.
 	slowScanTimeout = 3 * time.Minute
 	// urgentScanTimeout replaces scanTimeout if the disk is about to be full and one owner occupies most of it.
 	urgentScanTimeout = 200 * time.Millisecond
@@ -25,28 +25,32 @@ const (
 	longGrace = 5 * time.Minute
 	// criticalGrace replaces longGrace if the disk is about to be full.
 	criticalGrace = 10 * time.Second
-	// maxDelay limits how long the grace periods of one owner's sandboxes may keep other owners waiting. After that,
-	// the owner's sandboxes get no grace period while others need the node. The limit applies to the sum over all
-	// recent shortages, so that an owner can't stall the node by filling the disk again and again.
+	// maxDelay is how long one owner may keep other owners waiting. Others wait during a sandbox's grace period,
+	// because the node takes no new tasks then. Once an owner has caused this much delay, its sandboxes get no grace
+	// period while others need the node. The delays of all recent disk shortages are added up, so that an owner can't
+	// stall the node by filling the disk again and again.
 	maxDelay = 10 * time.Second
-	// killFirstPeriod applies to a sandbox without a grace period. For this long after the scanning has begun, the
-	// Manager only kills the sandbox's writing processes instead of ending it. If they held deleted files open, that
-	// alone may free enough space.
+	// killFirstPeriod gives a last chance to a sandbox that is evicted without a grace period. The Manager first kills
+	// only the sandbox's writing processes, and ends the sandbox if space is still needed. The kill alone may free
+	// enough space, if the processes held deleted files open. The Manager skips this step once it has been scanning all
+	// tasks' files for killFirstPeriod.
 	killFirstPeriod = time.Second
 
 	// growthTolerance is how many bytes a sandbox's files may grow before the sandbox counts as still writing.
 	growthTolerance = 1 << 20
 )
 
-// evictIfNeeded returns the actions that evict a task, or nil if no task has to be evicted. An eviction has one of two
-// causes: the disk is too full for new tasks, or it is too full for one of the waiting reservations in unmet.
+// evictIfNeeded returns the actions that evict a task, or nil if no task has to be evicted. A task may be evicted if
+// the disk is too full for new tasks, or too full to grant a reservation. The argument lists the reservations that are
+// waiting for space.
 func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
 	if s.isShort() {
 		u := s.usage(s.lack(s.neededForTasks()))
 		if u.tasksHaveFilledDisk() {
 			if !u.victimOwnsMoreThan(blameShare) {
-				// Evict a small owner's task only while less than the minimum is free. Once the minimum is free again,
-				// the shortage ends by itself within a minute.
+				// The chosen task's owner uses at most a tenth of the disk. Evict the task only if the free space is
+				// below the minimum that tasks need, and not just to gain a margin above that minimum. Once the minimum
+				// is free, the shortage ends by itself within a minute.
 				u.lack = s.lack(s.at(levelMinimum)).of(u.resource)
 			}
 			return u.evictVictim()
@@ -67,8 +71,9 @@ func (s *State) evictIfNeeded(unmet []*ReservationState) []Action {
 // tasksHaveFilledDisk reports whether tasks are to blame for the shortage. If something else has filled the disk, such
 // as an operator's files, the result is false and no task is evicted.
 //
-// Tasks are to blame if those of any one owner have written enough. For example, on a disk where tasks need 1 GiB free,
-// 512 MiB is enough. Once less than half of that 1 GiB is free, 128 MiB is enough.
+// Tasks are to blame if the tasks of a single owner have together written at least a threshold. On a disk of 20 GiB or
+// more, the threshold is 512 MiB. It drops to 128 MiB when less than 512 MiB is free. On a smaller disk, these amounts
+// shrink in proportion.
 func (u usage) tasksHaveFilledDisk() bool {
 	s := u.state
 	if u.victim < 0 {
@@ -81,13 +86,14 @@ func (u usage) tasksHaveFilledDisk() bool {
 	if u.mostWritten() >= s.at(threshold).of(u.resource) {
 		return true
 	}
-	// An owner whose tasks have written little can still fill a disk with images. Blame such an owner only if other
-	// owners have queued tasks that are waiting for this node.
+	// No owner's tasks have written much, but an owner can also fill a disk with images. Evict the chosen task
+	// (u.victim) only if another owner has a task queued for this node, and the files and images of the victim's owner
+	// take more than a tenth of the disk.
 	return s.othersWait(s.Tasks[u.victim].Owner) && u.victimOwnsMoreThan(blameShare)
 }
 
-// waitingMayHelp reports whether r should wait for other tasks to finish by themselves, instead of having a task
-// evicted now.
+// waitingMayHelp reports whether r, a request for disk space, should wait until other tasks finish and free their
+// space. The alternative is to evict a task now.
 func (u usage) waitingMayHelp(r *ReservationState) bool {
 	s := u.state
 	if !s.otherTaskWillEnd(r) || s.timeWithoutProgress(r) > taskEndTimeout {
@@ -96,7 +102,8 @@ func (u usage) waitingMayHelp(r *ReservationState) bool {
 	if !s.Tasks[u.victim].IsSandbox {
 		return true
 	}
-	// A sandbox does not finish by itself. So waiting helps only if the tasks that do finish will free enough.
+	// The task chosen for eviction is a sandbox, which does not finish by itself. So waiting helps only if other tasks
+	// will finish and free all of the missing space (u.lack).
 	var willBeFreed int64
 	for i := range s.Tasks {
 		if s.Tasks[i].willEndWhileWaiting(r) {
@@ -118,10 +125,11 @@ func (u usage) justifiesEvictionFor(r *ReservationState) bool {
 	return u.byOwner[s.Tasks[u.victim].Owner] > u.byOwner[r.Owner]+need
 }
 
-// evictVictim returns the actions that evict the chosen task. A sandbox is only blocked from writing until its grace
-// period runs out. Any other task is ended at once.
+// evictVictim returns the actions that evict the chosen task. An ordinary task is ended at once. A sandbox first has
+// its writes blocked, and is ended only when its grace period for deleting files is over.
 //
-// evictVictim returns nil if running scans could change the choice, or if space is about to become free anyway.
+// evictVictim returns nil if space is about to become free anyway, or if unfinished scans of the tasks' files could
+// change which task is chosen.
 func (u usage) evictVictim() []Action {
 	s := u.state
 	waitsForImageSpace := s.Now.Sub(s.Cache.LastRemoval) < freeSpaceDelay && !s.below(levelCritical)
@@ -154,9 +162,10 @@ func (u usage) mustWaitForScans() bool {
 		if u.victim < 0 {
 			continue
 		}
-		// Don't evict the wrong owner's task. The disk may have been filled by a task of another owner that has just
-		// exited, and whose files can no longer be scanned. If those files could be larger than the total of the owner
-		// chosen for eviction, wait until they have been removed.
+		// Don't evict the wrong owner's task. Task t may have filled the disk and then exited. Its files can then no
+		// longer be scanned, so only an upper bound for their size is known (MaxUnscanned). If t has a different owner
+		// than the victim, and that bound exceeds the disk usage of the victim's owner, wait for t's files to be
+		// removed.
 		if owner := s.Tasks[u.victim].Owner; t.Owner != owner && t.MaxUnscanned.of(u.resource) > u.byOwner[owner] {
 			return true
 		}
@@ -190,8 +199,9 @@ func (s *State) hasScannedFor(d time.Duration) bool {
 	return !s.ScanningAllSince.IsZero() && s.Now.Sub(s.ScanningAllSince) >= d
 }
 
-// unscannedFilesWillGo reports whether an eviction should wait for the removal of a container of unknown size. A short
-// task often ends before its files are scanned, so removing its container may free much more space than is known.
+// unscannedFilesWillGo reports whether an eviction should wait because the container of an ended task is being removed,
+// and its size is unknown. Short tasks often end before their files are measured. Removing that container may free so
+// much space that no eviction is needed.
 func (u usage) unscannedFilesWillGo() bool {
 	s := u.state
 	victim := &s.Tasks[u.victim]
@@ -199,7 +209,8 @@ func (u usage) unscannedFilesWillGo() bool {
 		return false // The chosen task keeps filling the disk, so waiting longer is too risky.
 	}
 	return slices.ContainsFunc(s.Tasks, func(t Task) bool {
-		// Tasks that end long after the scanning began don't count. A series of them could delay the eviction forever.
+		// When space runs short, the agent begins to scan the files of all tasks. Do not wait for a task that ended
+		// more than 10 s after that moment. Otherwise a steady stream of ending tasks could delay the eviction forever.
 		endedLate := !s.ScanningAllSince.IsZero() && t.EndedAt.Sub(s.ScanningAllSince) > scanTimeout
 		if !s.isBeingRemoved(&t) || endedLate {
 			return false
@@ -207,7 +218,9 @@ func (u usage) unscannedFilesWillGo() bool {
 		if t.Owner == victim.Owner {
 			return t.MaxUnscanned.of(u.resource) > 0
 		}
-		// Another owner's container is worth waiting for only if that owner may have used the most space.
+		// This task has a different owner than the task chosen for eviction (the victim). Wait for its removal only if
+		// its files may be larger than all files of the victim's owner. That is impossible if the victim's owner
+		// occupies more than half of the disk.
 		return t.MaxUnscanned.of(u.resource) > u.byOwner[victim.Owner] && !u.victimOwnsMoreThan(1.0/2)
 	})
 }
@@ -218,9 +231,10 @@ func (u usage) endedTasksFreeEnough() bool {
 	most := u.byOwner[s.Tasks[u.victim].Owner]
 	var freed int64
 	for owner, ended := range u.endedByOwner {
-		// The files of ended tasks count as freed. But after the disk has been completely full, they count only if
-		// their owner uses the most space. The ended tasks of a smaller owner have then probably failed because of the
-		// full disk, so their retries will need the same space again.
+		// The space of ended tasks normally counts as freed. The exception is a disk that has been completely full. The
+		// tasks of owners who use little space have then probably failed because of the full disk, and their retries
+		// will need the same space again. So in that case, an owner's ended tasks count only if the owner uses at least
+		// as much space as the owner whose task would be evicted.
 		if !s.WasFull || ended+u.byOwner[owner] >= most {
 			freed += ended
 		}
@@ -244,8 +258,9 @@ func (s *State) hasGrace(sandbox *Task) bool {
 	case critical:
 		grace = criticalGrace
 	}
-	// Even a sandbox without a grace period is first blocked, if the scanning has only just begun. Blocking kills its
-	// writing processes, and so releases any deleted files that they hold open. That may free enough space.
+	// Even if grace is 0, the sandbox is not ended during the first second (killFirstPeriod) of scanning the tasks'
+	// files. Instead, its writes are blocked and the processes that were writing are killed. If those processes held
+	// deleted files open, killing them may already free enough space.
 	if !sandbox.isBeingEvicted() || sandbox.AwaitsRescan {
 		return grace > 0 || !s.hasScannedFor(killFirstPeriod)
 	}

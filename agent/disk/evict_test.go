@@ -9,7 +9,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// In each case the disk is nearly full. The agent must kill the first program in the list to free space, and no other.
+// When the disk is nearly full, the agent kills a program of the owner who uses the most space. Each test case lists
+// the running programs. The first one must be killed, and all others must survive.
 func TestTheOwnerWhoHoldsTheMostGivesWay(t *testing.T) {
 	for name, all := range map[string][]*program{
 		"with several small tasks": {{owner: "hog", written: 900}, {owner: "hog", written: 800}, {owner: "ann", written: 1500}},

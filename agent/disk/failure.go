@@ -7,7 +7,8 @@ import (
 	"ecs/internal/task"
 )
 
-// failureWindow is the longest time that a program is expected to keep running after one of its writes has failed.
+// failureWindow is how long a full disk remains a likely cause of a program's failure. A program whose write has failed
+// is expected to exit within this time.
 const failureWindow = time.Minute
 
 // Failure describes a program that has exited with an error.
@@ -42,9 +43,10 @@ type history struct {
 	// lowest is the sample with the least free space since the free space fell below levelLow.
 	lowest   Sample
 	lowestAt time.Time
-	// writers holds the tasks whose files were larger than noticeableWrites while the disk was low on space. Each
-	// sample with low space renews the entries of the tasks that are on the disk. An entry is kept for failureWindow
-	// after its last renewal, even if the task's container has been removed.
+	// writers records the tasks that had written a lot while the disk was low on space. The threshold is
+	// noticeableWrites, which is 128 MiB on a disk of 20 GiB or more. A task stays in the map even after its container
+	// has been removed. Its entry expires failureWindow (one minute) after the task was last seen in a sample with low
+	// space.
 	writers map[task.AttemptID]pastWriter
 }
 

@@ -85,9 +85,9 @@ func TestOnlyTheSmallTasksOfAnOwnerWhoHasFilledTheDiskAreRetried(t *testing.T) {
 	})
 }
 
-// A sandbox has nearly filled the disk, which makes another owner's small task fail. Removing the failed task's
-// container would free enough space for new tasks, but a retry of the task would fill the disk and fail again. The
-// sandbox therefore has to be ended.
+// A sandbox has nearly filled the disk. Another owner's small task then fills the rest and fails. The sandbox must be
+// ended, even though removing the failed task's container would free enough space for new tasks. Otherwise a retry of
+// the small task would fill the disk and fail again.
 func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		failure := Failure{StartedAt: time.Now()}
@@ -108,7 +108,8 @@ func TestASandboxGivesWayAfterASmallerOwnerHasFailed(t *testing.T) {
 	})
 }
 
-// Another owner's images take 85 % of the disk, and ann's task fails after it has written the rest.
+// The images of the owner hog take most of the disk. A task of the owner ann fills the remaining space and fails. The
+// failure must be blamed on other tasks' files, not on ann's own.
 func TestATaskIsNotBlamedBesideTheImagesOfALargerOwner(t *testing.T) {
 	onNode(t, 15_000, func(n *testNode) {
 		failure, ann := Failure{StartedAt: time.Now()}, &program{owner: "ann"}
@@ -125,8 +126,9 @@ func TestATaskIsNotBlamedBesideTheImagesOfALargerOwner(t *testing.T) {
 	})
 }
 
-// Like many programs, ann's deletes its temporary files when it fails. That ends the shortage before the scan of the
-// hog's files has finished.
+// A sandbox has filled most of the disk, and a smaller task fails when the rest runs out. Like many programs, that task
+// deletes its temporary files before it exits. The disk therefore has space again before the slow scan of the sandbox's
+// files has finished. The smaller task must still not be blamed for the full disk.
 func TestATaskThatCleansUpIsNotBlamedBesideALargerSandbox(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		failure := Failure{StartedAt: time.Now(), SaysNoSpace: true}
@@ -141,7 +143,8 @@ func TestATaskThatCleansUpIsNotBlamedBesideALargerSandbox(t *testing.T) {
 	})
 }
 
-// The agent asks for the cause only after it has collected the task's output files, which can take minutes.
+// A failure must be judged by how full the disk was when the program exited, even if the disk has recovered since. The
+// agent calls Explain only after it has collected the task's output files, which can take minutes.
 func TestAFailureIsJudgedByTheTimeOfTheExit(t *testing.T) {
 	onNode(t, 10, func(n *testNode) {
 		failure, ann := Failure{StartedAt: time.Now()}, &program{owner: "ann"}
@@ -156,7 +159,8 @@ func TestAFailureIsJudgedByTheTimeOfTheExit(t *testing.T) {
 	})
 }
 
-// The hog holds 70,000 MiB all the time. Ann's tasks run one after the other, so she never holds more than 30,000 MiB.
+// The owner "hog" occupies 70,000 MiB of the disk throughout. The owner "ann" runs two tasks one after the other, so
+// she never occupies more than 30,000 MiB at once. She must not be blamed for the full disk.
 func TestTasksThatRanOneAfterTheOtherAreNotAddedUp(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		first, second := &program{owner: "ann", written: 28_500}, &program{owner: "ann"}

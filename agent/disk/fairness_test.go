@@ -18,7 +18,8 @@ func (n *testNode) wantEvents(want ...string) {
 	})
 }
 
-// Once the hog is gone, 1,300 MiB are free. That is more than the minimum, so ann's task must be left alone.
+// The disk starts with 1,900 MiB free, and the task of "ann" uses 600 MiB. Killing the task of "hog" therefore leaves
+// 1,300 MiB free. The node needs only 1,024 MiB, so it must not kill the task of "ann" as well.
 func TestASmallOwnerIsNotEvictedOnceTheMinimumIsFreeAgain(t *testing.T) {
 	onNode(t, 1900, func(n *testNode) {
 		hog := &program{owner: "hog"}
@@ -33,7 +34,8 @@ func TestASmallOwnerIsNotEvictedOnceTheMinimumIsFreeAgain(t *testing.T) {
 	})
 }
 
-// Each brief shortage keeps the node from taking tasks for a minute, so a large owner must not get away with them.
+// An owner whose files take most of the disk is evicted even if they cause a shortage of disk space for only a second.
+// The reason is that even so brief a shortage keeps the node from taking tasks for a minute.
 func TestALargeOwnerIsEvictedForABriefShortage(t *testing.T) {
 	onNode(t, 91_100, func(n *testNode) {
 		hog := &program{owner: "hog", written: 90_000, scanTakes: 3 * time.Second}
@@ -60,7 +62,8 @@ func input(p *program, size int64) Request {
 	return Request{Kind: Input, Dir: "/d", Owner: p.owner, Task: p.id().Task, Need: Amount{Bytes: size * mib}}
 }
 
-// The hog's tasks are unpacking their input files. Their programs have not started, so their files can't be scanned.
+// The owner "hog" fills the disk by unpacking input files. The agent can't scan those files, because the tasks'
+// programs have not started. It must still evict a task of "hog", and leave the small task of "ann" alone.
 func TestASmallerOwnerIsNotEvictedForInputFiles(t *testing.T) {
 	onChangedNode(t, 13_000, notStarted("hog"), func(n *testNode) {
 		n.start(&program{owner: "ann", written: 600})
@@ -81,7 +84,8 @@ func TestASmallerOwnerIsNotEvictedForInputFiles(t *testing.T) {
 	})
 }
 
-// Ann has uploaded a tar of 3,000 MiB, and nothing is unpacked yet. The hog writes 5,500 MiB.
+// Ann has uploaded a tar of 3,000 MiB, which is not unpacked yet. The hog writes 5,500 MiB, so it uses the most space
+// and must be evicted. If Ann's tar were counted twice, as 6,000 MiB, her task would be evicted instead.
 func TestInputFilesThatAreNotUnpackedCountOnce(t *testing.T) {
 	onChangedNode(t, 9400, notStarted("ann"), func(n *testNode) {
 		ann, hog := &program{owner: "ann"}, &program{owner: "hog"}
@@ -95,7 +99,9 @@ func TestInputFilesThatAreNotUnpackedCountOnce(t *testing.T) {
 	})
 }
 
-// Ann's upload grows to 3,500 MiB, so she will hold 7,000 MiB at most. The hog's sandbox holds 9,000 MiB.
+// Ann's upload grows to 3,500 MiB and no longer fits on the disk. The tar and its unpacked files will take at most
+// 7,000 MiB together. The hog's sandbox uses more than that, 9,000 MiB, so it must be evicted to make room for her
+// upload.
 func TestALargerSandboxGivesWayToAGrowingUpload(t *testing.T) {
 	onChangedNode(t, 9000+7900, notStarted("ann"), func(n *testNode) {
 		ann := &program{owner: "ann"}
@@ -108,7 +114,8 @@ func TestALargerSandboxGivesWayToAGrowingUpload(t *testing.T) {
 	})
 }
 
-// One of the hog's small tasks ends every two seconds, while its large task keeps writing.
+// The owner "hog" has a large task that keeps writing, and many small tasks, one of which ends every two seconds. The
+// large task must still be killed before the disk is full.
 func TestTasksThatEndDoNotProtectAWriterOfTheSameOwner(t *testing.T) {
 	onNode(t, 51_100, func(n *testNode) {
 		writer := &program{owner: "hog", written: 50_000, perSecond: 50}
@@ -137,7 +144,7 @@ func TestASandboxBeyondItsLimitIsNotSparedForHavingOne(t *testing.T) {
 	})
 }
 
-// lateCache is an image cache on a file system that reports the space of a removed image a second late.
+// lateCache is a fake image cache. When it removes an image, the disk's free space rises only one second later.
 type lateCache struct{ *testNode }
 
 func (c lateCache) RemoveUnused(ctx context.Context) bool {
@@ -203,7 +210,8 @@ func TestNobodyIsEvictedWhileALargerContainerIsBeingRemoved(t *testing.T) {
 	})
 }
 
-// A short task writes 5,000 MiB and exits before it is scanned. The engine takes 20 s to remove its container.
+// A short task writes 5,000 MiB and exits before the agent has measured its files. The engine takes 20 s to remove its
+// container, which frees the space. The agent must wait for that, and must not evict the other task, which is idle.
 func TestARestingTaskIsNotEvictedWhileAnUnscannedContainerIsBeingRemoved(t *testing.T) {
 	for _, owner := range []string{"ann", "hog"} {
 		short := &program{owner: owner}

@@ -9,33 +9,34 @@ import (
 	"ecs/proto/api"
 )
 
-// A sandbox that writes too much is not ended right away. Instead, the agent kills processes in it, and kills again
-// whenever the files have grown by another growthTolerance. Each kill is harsher than the one before:
+// A sandbox that writes too much is not ended right away. Instead, the agent kills processes in it. The agent does so
+// again whenever the files have grown by more than growthTolerance (1 MiB). Each round is harsher than the one before:
 //
-//  1. The processes that have written most are killed.
-//  2. Writes are blocked as well. The block is not complete: a process can still create small files, or raise its own
-//     limit on file size. Under gVisor the block has no effect.
-//  3. From the third kill on, all processes except PID 1 are killed.
+//  1. The first round kills the processes that have written most.
+//  2. From the second round on (blockFromKill), writes are blocked as well. The block is not complete: a
+//     process can still create small files, or raise its own limit on file size. Under gVisor the block has no
+//     effect.
+//  3. From the third round on (killAllFromKill), all processes except PID 1 are killed.
 const (
 	blockFromKill   = 2
 	killAllFromKill = 3
-	// maxBlockedGrowth is how many bytes a sandbox may add to its files by getting around the block on writes. A
-	// sandbox that adds more is ended.
+	// maxBlockedGrowth is how many bytes a sandbox's files may still grow after its writes have been blocked. If they
+	// grow more, the sandbox is ended.
 	maxBlockedGrowth = 1 << 30
 )
 
 // Sandbox controls a running sandbox. The agent ends an ordinary task that writes too much. Ending a sandbox would
 // destroy its owner's work, so the agent first tries to stop the writing through these methods.
 type Sandbox interface {
-	// KillWriters kills the processes that have written the most. If all is true, it kills every process except PID 1.
-	// The text why is shown to the sandbox's owner.
+	// KillWriters kills the processes that have written the most. If the argument "all" is true, it kills every process
+	// except PID 1. The argument "why" is an explanation that is shown to the sandbox's owner.
 	KillWriters(ctx context.Context, why string, all bool)
 	// BlockWrites keeps the sandbox's files from growing if block is true, and lifts that block otherwise. The files
 	// can always be read and deleted.
 	BlockWrites(block bool)
-	// WasWarned reports whether the sandbox's owner has ever been warned that a resource, such as disk space, is short.
-	// The result survives restarts of the agent. A block on writes always comes with such a warning. So if WasWarned
-	// returns false, a restarted agent knows that the sandbox is not blocked.
+	// WasWarned reports whether this sandbox has ever received a warning about a lack of disk space or another
+	// resource, even before a restart of the agent. A restarted agent uses it to find out whether writes may still be
+	// blocked. The agent always warns before it blocks writes, so a sandbox without a warning is not blocked.
 	WasWarned() bool
 }
 
@@ -65,14 +66,16 @@ func (r *restriction) recordScan(size int64) {
 	r.awaitsRescan = false
 }
 
-// enforcer ends tasks and restricts the writing of sandboxes. It acts when a task exceeds its own disk limit, or when
-// Decide evicts a task.
+// enforcer stops a task that exceeds its own disk limit, or that is being evicted to free disk space. It ends an
+// ordinary task. For a sandbox, it first tries to stop only the writes.
 type enforcer struct {
 	scanner *scanner
 }
 
-// enforceLimits ends or restricts the attempts that have exceeded their disk limits, and lifts the restrictions that
-// are no longer needed. It returns how many more bytes the attempt that is closest to its limit may write.
+// enforceLimits enforces each attempt's own disk limit. An ordinary task that exceeds its limit is ended. A sandbox is
+// first stopped from writing, and may write again once that restriction is no longer needed.
+//
+// The result is the smallest number of bytes that any running attempt has left before it reaches its limit.
 func (e enforcer) enforceLimits(ctx context.Context) (headroom int64) {
 	headroom = math.MaxInt64
 	for _, t := range e.scanner.attempts {
@@ -104,8 +107,8 @@ func (t *tracked) describeExcess() string {
 func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 	r := &t.restriction
 	if e.scanner.allSince.IsZero() {
-		// Nothing lacks space any more, so cancel the sandbox's eviction. A zero allSince shows this, because the
-		// scanner scans all tasks only while space is lacking.
+		// There is enough disk space again, so cancel the sandbox's eviction. (allSince is when the scanner began to
+		// scan all tasks. It does so only while space is short, and allSince is zero at other times.)
 		t.evictionBegan = time.Time{}
 	}
 	if !r.writable && r.kills == 0 {
@@ -154,7 +157,9 @@ func (e enforcer) blockForEviction(ctx context.Context, t *tracked, lacking Reso
 		why = fmt.Sprintf("the disk of the node has nearly no inodes left, and this task has made %d files",
 			t.written.Inodes)
 	}
-	// killWriters gets harsher with each kill that it has counted. Raise the count to skip the milder stages.
+	// killWriters adds 1 to the count of kills, and the new count decides what it does. From the second kill on it also
+	// blocks writes, and from the third it kills every process except PID 1. Raise the count so that the next call
+	// already takes the measure chosen above.
 	t.restriction.kills = max(t.restriction.kills, kills-1)
 	e.killWriters(ctx, t, why+" and may be ended for that")
 }
@@ -192,9 +197,9 @@ func (e enforcer) end(t *tracked, why string) {
 		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.scanner.disk.Free.Bytes)
 	t.endedAt = time.Now()
 	t.killed = true
-	// The task may have written more since its last scan, so add everything that was written to the disk since then.
-	// Overestimating is the safer error. If the size were too low, Decide would expect too little space from ending
-	// this task, and might needlessly evict a second one.
+	// The task may have written more since its files were last scanned. Assume that it wrote everything that has been
+	// added to the disk since then. Overestimating is safer: if the size were too low, the agent would expect this kill
+	// to free too little space, and might needlessly evict a second task.
 	t.written = t.written.plus(e.scanner.diskWrites.minus(t.diskWritesAtScan))
 	t.Kill(why)
 }

@@ -10,16 +10,18 @@ import (
 	"ecs/internal/task"
 )
 
-// These constants set the pause between two samples of a disk's free space. The pause shrinks as the disk fills up, or
-// as a task nears its disk limit. The aim is to take the next sample before a program that writes at full speed could
-// make any action necessary.
+// These constants set the pause between two measurements of a disk's free space. The pause shrinks as the disk fills
+// up, or as a task nears its disk limit. The aim is to measure again before a program that writes at full speed could
+// make the disk run low or exceed its own limit.
 const (
 	// writeSpeed is the most that a program is assumed to write, in bytes per second.
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
-	// slowPause is the shortest pause while the agent knows of nothing that could soon fill the disk.
+	// slowPause is the usual lower limit for the pause. The pause gets shorter only if a running task or the holder of
+	// a reservation could soon fill the disk. While a disk has a reservation, slowPause is the upper limit instead.
 	slowPause = 100 * time.Millisecond
-	// fastPause is the shortest pause while a running task or the holder of a reservation could soon fill the disk.
+	// fastPause is the shortest pause while the disk could soon be filled by a running task, or by work that has
+	// reserved disk space, such as an image download.
 	fastPause = 20 * time.Millisecond
 )
 
@@ -61,13 +63,15 @@ type problem struct {
 	reason string
 }
 
-// problemKind is the part of a problem that lasts. The agent is told about a problem only when its kind changes.
+// problemKind identifies a disk problem without its changing details, such as the number of free bytes. The rest of the
+// agent is notified only when the problemKind changes.
 type problemKind struct {
 	exists  bool
 	device  uint64
 	lacking Resource
-	// short is true if the disk has less free space than tasks need. It is false if the node is unhealthy only because
-	// it evicts a task to make space for an image or for input files.
+	// short is true if the problem is that the disk has less free space than tasks need. It is false if the disk has
+	// that minimum, but the node takes no new tasks while it evicts a task to make room for an image or for input
+	// files.
 	short bool
 }
 
@@ -172,8 +176,9 @@ func (l *loop) decideSoon() {
 	}
 }
 
-// decideIfLow checks the disks at once if any of them is low on space. The check updates l.history, which records the
-// times of low space. If no disk is low, there is nothing to record.
+// decideIfLow runs the regular disk check at once if any disk is low on space. The check records the shortage, so that
+// callers see current data when they ask whether a full disk has caused a failure. If no disk is low, there is nothing
+// to record, and the check is skipped.
 func (l *loop) decideIfLow() {
 	if slices.ContainsFunc(l.sample(), func(v volume) bool { return v.below(levelLow) }) {
 		l.decide()
@@ -313,8 +318,8 @@ func (l *loop) pauseFor(v volume) time.Duration {
 	return timeToWrite(v.headroom(levelMinimum), slowPause)
 }
 
-// timeToWrite returns how long it takes to write the given number of bytes at writeSpeed. The result is never less than
-// the argument shortest, and never more than longestPause.
+// timeToWrite returns how long a program needs to write the given number of bytes at the highest assumed speed, 4
+// GiB/s. The second argument is a lower bound for the result, and the upper bound is one second.
 func timeToWrite(bytes int64, shortest time.Duration) time.Duration {
 	seconds := min(float64(bytes)/writeSpeed, longestPause.Seconds())
 	return max(time.Duration(seconds*float64(time.Second)), shortest)

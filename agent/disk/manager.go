@@ -100,8 +100,9 @@ func (m *Manager) do(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// SetQueuedOwners tells the Manager which owners have queued tasks that could run on this node if it were healthy. The
-// Manager acts sooner against an owner who fills the disk if a different owner is waiting. The call does not block.
+// SetQueuedOwners tells the Manager which owners are waiting for this node to become healthy, because they have queued
+// tasks that could run on it. If one owner fills the disk while a different owner is waiting, the Manager evicts the
+// first owner's tasks sooner. The call does not block.
 func (m *Manager) SetQueuedOwners(owners []string) { m.queuedOwners.Store(&owners) }
 
 // RemovalsNeeded returns a channel that is closed when the disk is so full that ended containers must be removed
@@ -129,11 +130,12 @@ func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short boo
 	return short
 }
 
-// Explain says whether an attempt's program failed because the disk was full, and whose files filled the disk. The
-// caller must not have removed the attempt's container yet.
+// Explain finds out whether an attempt's program failed because the disk was full. If so, cause tells whether the
+// task's own files or other files filled the disk, and lacking tells whether bytes or inodes ran out. Call Explain
+// before the attempt's container is removed.
 //
-// If the disk was full, Explain waits up to scanTimeout for scans of the other tasks' files. The failed task's files
-// stay on the disk meanwhile, which is intended. Removing them could end the shortage before the Manager has found and
+// If the disk was full, Explain waits up to scanTimeout while the other tasks' files are measured. The failed task's
+// files deliberately stay on the disk meanwhile. Removing them could end the shortage before the Manager has found and
 // evicted the task that caused it.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
 	var failed *Attempt
@@ -175,8 +177,8 @@ func sizeAfterExit(ctx context.Context, container runtime.Container) Amount {
 	}
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
-	// The error is ignored, although the size may then be too low. At worst, Explain blames other tasks for the full
-	// disk, and this task is retried needlessly.
+	// The error is ignored, although the size may then be too low. At worst, the agent wrongly concludes that other
+	// tasks have filled the disk, and this task is retried needlessly.
 	size, _ := sizer.LayerSize(ctx)
 	return Amount(size)
 }

@@ -12,8 +12,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// reportScanLimit is the time limit for scanning an attempt's files for DiskUse. If the time runs out, the reported
-// size is too low.
+// reportScanLimit is the timeout for the background scan with which DiskUse measures an attempt's files. After a
+// timeout, DiskUse reports only the size that was counted until then.
 const reportScanLimit = 5 * time.Second
 
 // DiskUse returns the size of an attempt's files at their last scan, and the total bytes that the files may occupy. The
@@ -36,9 +36,11 @@ func (m *Manager) DiskUse(ctx context.Context, id task.AttemptID) (used runtime.
 	return used, total
 }
 
-// reportedSize holds the size of a task's files that DiskUse reports. DiskUse does not share its scans with the code
-// that enforces limits and chooses tasks to evict. Every scan is followed by a pause, so with shared scans a task's
-// owner could delay the enforcement by repeatedly asking for metrics.
+// reportedSize holds the size of a task's files for the task's metrics, as returned by DiskUse.
+//
+// DiskUse measures this size with its own scans, separate from the scans that enforce disk limits and choose tasks to
+// evict. Each scan is followed by a pause in which no new scan starts. If the scans were shared, a task's owner could
+// cause such pauses by repeatedly asking for metrics, and so delay the enforcement.
 type reportedSize struct {
 	last atomic.Pointer[runtime.Written]
 	busy atomic.Bool // busy is true during a scan and for a pause after it. No new scan starts meanwhile.

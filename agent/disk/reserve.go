@@ -60,8 +60,11 @@ type Request struct {
 	// Overflowed says that an earlier try of this download was cancelled because the disk filled up. Need is then
 	// probably too low.
 	Overflowed bool
-	// Revoke is called if a Download or a SaveCopy has to stop. It must not block. A download must then call Abort. A
-	// save must delete its copy and call Release.
+	// Revoke is called when the Manager takes the reserved space back, so that the writing has to stop. It must not
+	// block. Only two kinds of reservation can be revoked:
+	//
+	//   - Download: the holder must then call Reservation.Abort.
+	//   - SaveCopy: the holder must then delete its copy of the sandbox's files, and call Reservation.Release.
 	Revoke func(why error)
 }
 
@@ -90,12 +93,13 @@ func (m *Manager) Reserve(ctx context.Context, q Request) (*Reservation, error) 
 	return r, nil
 }
 
-// Resize sets the reservation to need, which is how much its holder still expects to write. It returns the same errors
-// as Reserve. If the reservation is revoked meanwhile, Resize returns the reason. After an error, the holder must stop
-// writing.
+// Resize changes the size of the reservation. The argument need is how much the caller still expects to write. Resize
+// returns the same errors as Reserve, or the reason for the revocation if the reservation is revoked during the call.
+// After any error, the caller must stop writing.
 //
-// A running download keeps writing while Resize waits, so a long wait could fill the disk. For such a download, Resize
-// waits only while unused images are being removed, and then fails if too little space is free.
+// A running download keeps writing while Resize waits for space, so a long wait could fill the disk. For a running
+// download, Resize therefore waits only while unused images are being removed. It then fails if too little space is
+// free.
 func (r *Reservation) Resize(ctx context.Context, need Amount) error {
 	if r.manager == nil {
 		return nil

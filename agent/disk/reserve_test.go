@@ -24,8 +24,8 @@ func (n *testNode) mustReserve(q Request) *Reservation {
 	return r
 }
 
-// wantAnswer calls n.Reserve(q) and compares the error with `want`. It also checks that the call blocks for at least
-// `after`, and for at most two seconds longer.
+// wantAnswer calls n.Reserve(q), and checks the error and how long the call blocks. The last argument is the minimum
+// time. The call may take up to two seconds longer.
 func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	n.t.Helper()
 	began := time.Now()
@@ -38,8 +38,8 @@ func (n *testNode) wantAnswer(q Request, want error, after time.Duration) {
 	}
 }
 
-// with1000 is the free space, in MiB, at which a test node can download 1,000 MiB. Downloads must leave the other 1,280
-// MiB free.
+// with1000 is the free disk space, in MiB, that a test node needs to download 1,000 MiB. It is 1,000 plus the 1,280 MiB
+// that downloads must always leave free.
 const with1000 = 2280
 
 func TestASlowDownloadDoesNotKeepItsSpaceFromOthers(t *testing.T) {
@@ -156,7 +156,9 @@ func TestWithoutAMeasurableDiskEverythingIsGranted(t *testing.T) {
 	}
 }
 
-// Cat's image fits once the temporary copy of a save is deleted, so the hog's sandbox must be left alone.
+// The owner "cat" needs disk space to download an image. A sandbox is being saved, which takes a temporary copy of
+// 3,000 MiB. Cancelling the save deletes the copy and frees enough. So the large sandbox of the owner "hog" must not be
+// evicted.
 func TestASaveIsCancelledForAReservationBeforeASandboxIsEvicted(t *testing.T) {
 	onNode(t, 28_000, func(n *testNode) {
 		n.start(&program{owner: "hog", written: 20_000, sandbox: true})
@@ -173,8 +175,9 @@ func TestASaveIsCancelledForAReservationBeforeASandboxIsEvicted(t *testing.T) {
 	})
 }
 
-// An upload of input files waits only 20 s for space. That time must not be spent on waiting for a running task whose
-// end would free too little.
+// An upload of input files needs disk space, and a sandbox has filled the disk. If bob's running task will free enough
+// space when it ends, the Manager waits for that task first. Otherwise the Manager must evict the sandbox at once,
+// because a real upload gives up after 20 s.
 func TestASandboxIsEvictedAtOnceUnlessOtherTasksWillFreeEnough(t *testing.T) {
 	for written, wantGrantAfter := range map[int64]time.Duration{1: 0, 2000: taskEndTimeout} {
 		onNode(t, 92_000+written, func(n *testNode) {
@@ -186,7 +189,9 @@ func TestASandboxIsEvictedAtOnceUnlessOtherTasksWillFreeEnough(t *testing.T) {
 	}
 }
 
-// The node keeps taking tasks while ann's image waits, and the hog starts a short task every second.
+// The owner "hog" has a sandbox that fills most of the disk, so the image download of the owner "ann" has to wait for
+// space. Meanwhile the node keeps taking tasks, and hog starts a short task every second. The sandbox must be killed
+// anyway.
 func TestShortTasksDoNotProtectTheirOwnersSandbox(t *testing.T) {
 	onNode(t, 92_000, func(n *testNode) {
 		box := &program{owner: "hog", written: 90_000, sandbox: true}

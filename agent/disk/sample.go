@@ -114,8 +114,8 @@ func Measure(dir string) (Sample, bool) {
 	return s, true
 }
 
-// at returns how many bytes and inodes are free when this disk is exactly at the threshold l. The threshold is the same
-// percentage of the disk's bytes and of its inodes.
+// at converts the free-space threshold l into bytes and inodes for this disk. Both are the same percentage of the
+// disk's capacity. For example, on a disk of 100 GiB, level 2 means 2 GiB and 2% of the inodes.
 func (s Sample) at(l level) Amount {
 	share := min(minimumShare, minimumBytes/float64(s.Size.Bytes))
 	return s.Size.times(share * float64(l))
@@ -151,8 +151,8 @@ func (s Sample) inBytes(inodes int64) int64 {
 	return int64(float64(inodes) / float64(max(1, s.Size.Inodes)) * float64(s.Size.Bytes))
 }
 
-// scarcer returns Bytes or Inodes, whichever the disk lacks more. The parameter lack says how many of each are missing.
-// The two amounts are compared as fractions of the disk's capacity.
+// scarcer returns the resource, Bytes or Inodes, with the larger shortfall. The argument holds both shortfalls. They
+// are compared as fractions of the disk's capacity: 2 % of all inodes is more than 1 % of all bytes.
 func (s Sample) scarcer(lack Amount) Resource {
 	if s.inBytes(lack.Inodes) > lack.Bytes {
 		return Inodes
@@ -160,8 +160,9 @@ func (s Sample) scarcer(lack Amount) Resource {
 	return Bytes
 }
 
-// headroom returns how many bytes can be written before the free space falls to the threshold l. If the inodes would
-// reach the threshold first, it returns the number of spare inodes, converted to bytes by inBytes.
+// headroom returns how many bytes can be written before the free space falls to the given threshold. Inodes count too,
+// and the smaller result is returned. For example, if only 1 % of the disk's inodes can be used before the threshold is
+// reached, the result is at most 1 % of the disk's bytes.
 func (s Sample) headroom(l level) int64 {
 	above := s.Free.minus(s.at(l))
 	if s.Size.Inodes == 0 {

@@ -16,17 +16,19 @@ const (
 	// up to maxScanLimit.
 	firstScanLimit = time.Second
 	maxScanLimit   = time.Minute
-	// pauseFactor limits the load that scans put on the disk. After a task's files have been scanned, the pause until
-	// their next scan is pauseFactor times as long as the scan took.
+	// pauseFactor limits the load that scans put on the disk. If a scan of a task's files takes 1 s, the next scan of
+	// those files normally waits at least 20 s.
 	pauseFactor = 20
 	// rescanAfter is how often a task with a disk limit is scanned even if the disk's free space has hardly shrunk. A
 	// task can write a lot without shrinking the free space, if other processes delete files at the same time.
 	rescanAfter = 30 * time.Second
-	// parallelScans and parallelSlowScans are how many quick scans and how many slow scans may run at the same time.
+	// parallelScans and parallelSlowScans are how many quick scans and how many slow scans may run at the same time. A
+	// scan counts as slow if its time limit has grown beyond scanTimeout (10 s).
 	parallelScans     = 4
 	parallelSlowScans = 2
-	// freeSpaceDelay is how long a file system may take to report the space of deleted files as free. For this long,
-	// Decide still expects the space of a removed image or container. Otherwise it could evict a task needlessly.
+	// freeSpaceDelay is how long a file system may take to report the space of deleted files as free. For this long
+	// after an image or container is removed, Decide assumes that its space is about to become free. Otherwise Decide
+	// could evict a task needlessly.
 	freeSpaceDelay = 2 * time.Second
 )
 
@@ -53,14 +55,18 @@ type Attempt struct {
 }
 
 // scanner tracks the size of each attempt's files. A scan is expensive, because it reads every directory that the task
-// has changed. So all tasks are scanned only when Decide asks for their sizes. At other times, the scanner covers the
-// tasks with a disk limit, and those whose files could be much larger than is known.
+// has changed. So all tasks are scanned only when the function Decide asks for their sizes. At other times, a task is
+// scanned only in these cases:
+//
+//   - It has a disk limit.
+//   - Its size is unknown, because its last scan timed out, or it has had no scan since the agent restarted.
+//   - It may have grown a lot, because over a tenth of the disk has been written since its last scan.
 type scanner struct {
 	attempts map[task.AttemptID]*tracked
 	results  chan scanResult
 	slots    chan struct{} // slots limits the parallel scans. It holds one entry for each running scan.
-	// slowSlots replaces slots for scans that may take longer than an eviction normally waits. Such scans must not hold
-	// up the quick scan of the task that is filling the disk.
+	// slowSlots is a separate limit on parallel slow scans, which are those with a time limit above scanTimeout (10 s).
+	// If slow scans shared the channel slots, they could hold up the quick scan of the task that is filling the disk.
 	slowSlots chan struct{}
 	workers   *sync.WaitGroup
 
@@ -73,8 +79,8 @@ type scanner struct {
 	// previousDiskWrites is the value that diskWrites had one sample earlier.
 	previousDiskWrites Amount
 
-	// allSince is when the scanner began to scan all tasks. Decide requests that while new tasks or a reservation lack
-	// space. allSince is zero at other times.
+	// allSince is when the scanner began to scan the files of all tasks, or zero if it is not doing so. It scans all
+	// tasks while the disk has too little space to accept new tasks or to grant a reservation.
 	allSince time.Time
 	// lastRemoval is when the scanner last noticed that a container had been removed. The container's image may now be
 	// unused, so a change of this time triggers a new search for unused images.
@@ -89,8 +95,9 @@ type tracked struct {
 	*Attempt
 	id      task.AttemptID
 	written Amount // written is the size of the attempt's files at their last scan.
-	// growth is how much the files have grown while the scanner has been scanning all tasks to find who fills the disk.
-	// It counts from the attempt's first complete scan in that period.
+	// growth is how much the attempt's files have grown during the current search for the task that fills the disk.
+	// During that search, all tasks are scanned repeatedly. The attempt's first complete scan in the search is the
+	// baseline.
 	growth Amount
 
 	scanning   bool
@@ -108,10 +115,10 @@ type tracked struct {
 	// diskWritesAtScan is the value that scanner.diskWrites had when the last scan of the attempt's files began.
 	diskWritesAtScan Amount
 
-	// evictionBegan is when the attempt was ended, or blocked from writing, to free disk space. It is zero if neither
-	// has happened.
+	// evictionBegan is when the agent began to evict the attempt, or zero if it is not being evicted. To evict an
+	// attempt is to end it or to block its writes, because the node needs disk space.
 	evictionBegan time.Time
-	// evictedFor says whether the disk lacked bytes or inodes when this sandbox was blocked from writing.
+	// evictedFor is the resource (bytes or inodes) that the disk lacked when this sandbox was blocked from writing.
 	evictedFor Resource
 	// endedAt is when the attempt's program ended or was told to end. It is zero before that.
 	endedAt time.Time
@@ -181,8 +188,9 @@ func (sc *scanner) recordRemoval(t *tracked) {
 
 // setShort records whether the disk has too little free space for the node to accept tasks.
 //
-// When a shortage begins, setShort marks all known sizes as stale. The task that caused the shortage has written more
-// since its last scan, so an eviction must wait for new scans.
+// When a shortage begins, an eviction must wait for new scans, because the task that caused the shortage has written
+// more since its last scan. So setShort turns off the scanning of all tasks, which makes their known sizes count as
+// stale. The Manager's loop then turns the scanning on again.
 func (sc *scanner) setShort(short bool) {
 	if short && !sc.short {
 		sc.setScanAll(false)
@@ -204,9 +212,12 @@ func (sc *scanner) setScanAll(on bool) {
 	}
 }
 
-// sizeIsStale reports whether the known size of a running attempt's files is unreliable. Sizes are reliable only in a
-// period in which the scanner scans all tasks. The attempt's last scan must have finished within the current period,
-// and must not have timed out.
+// sizeIsStale reports whether the known size of a running attempt's files is unreliable. The size is reliable only if
+// all of these hold:
+//
+//   - The scanner is repeatedly scanning all tasks, which it does only while disk space is short.
+//   - The attempt's last scan finished after the scanner began to do that (sc.allSince).
+//   - That scan did not time out.
 func (sc *scanner) sizeIsStale(t *tracked) bool {
 	return t.isRunning() && (sc.allSince.IsZero() || t.scannedAt.Before(sc.allSince) || t.timedOut)
 }
@@ -281,9 +292,9 @@ func (sc *scanner) isDue(t *tracked) bool {
 	return time.Since(t.nextScan) > rescanAfter
 }
 
-// needsAdvanceScan reports whether an attempt's files could be much larger than is known. Such files are scanned even
-// on a disk with enough space, because there may be too many to scan when the disk is about to be full. A smaller task
-// could then be evicted in their place.
+// needsAdvanceScan reports whether an attempt's files should be scanned even while the disk has enough space. That is
+// the case if the files could be much larger than their known size. Once the disk is almost full, there may be no time
+// to scan so many files. The agent would then underestimate this task, and could evict a smaller one instead.
 func (sc *scanner) needsAdvanceScan(t *tracked) bool {
 	sizeIsUnknown := t.timedOut || t.Adopted && t.scannedAt.IsZero()
 	return sizeIsUnknown || sc.disk.exceeds(sc.diskWrites.minus(t.diskWritesAtScan), blameShare)
@@ -307,7 +318,8 @@ func (sc *scanner) start(ctx context.Context, t *tracked, prepare func()) {
 	})
 }
 
-// scan waits for a free slot, and then scans a container's files for at most the given time.
+// scan measures how much disk space a container's files occupy. Only a few scans may run in parallel, so scan first
+// waits for its turn. The argument "limit" is the timeout for the measurement, and does not include that wait.
 func (sc *scanner) scan(ctx context.Context, container runtime.Container, limit time.Duration) scanResult {
 	slots := sc.slots
 	if limit > scanTimeout {
@@ -333,8 +345,8 @@ func (sc *scanner) finish(result scanResult) (matters bool) {
 		return true
 	}
 	if !t.endedAt.IsZero() {
-		// Discard the result. A scan reaches the files through the container's processes. The program has ended
-		// meanwhile, so the scan may have missed files that are still on disk.
+		// The program ended while the scan was running, so discard the result. A scan reaches the files through the
+		// container's processes. Once those are gone, it misses files that are still on disk.
 		return false
 	}
 	// In three cases the new size may be too low, so keep the previous size if it is larger:

@@ -22,10 +22,11 @@ func (p partialScan) Written(ctx context.Context) (runtime.Written, error) {
 	return written, err
 }
 
-// The hog's sandbox has so many files that a scan takes 30 s. Ann then fills the rest of the disk.
+// The owner "hog" has a sandbox with so many files that measuring their size takes 30 s. The owner "ann" then fills
+// nearly all the rest of the disk, but still uses far less than hog. Only the sandbox must be killed.
 func TestASmallerOwnerIsNotEvictedForASandboxWithManyFiles(t *testing.T) {
 	for name, tt := range map[string]struct {
-		rests   time.Duration // rests is how long the sandbox has been on the node when ann begins to write.
+		rests   time.Duration // rests is the time from the sandbox's start until the owner "ann" writes.
 		adopted bool          // adopted is true if the sandbox wrote its files before the agent restarted.
 		ann     int64
 	}{
@@ -84,7 +85,9 @@ func TestASandboxWithManyFilesIsBlockedBeforeItIsEnded(t *testing.T) {
 	})
 }
 
-// Ann has sandboxes of 300 MiB each, whose scans take 30 s. The hog writes more than all of them together.
+// Slow scans of other sandboxes must not keep the Manager from finding the task that fills the disk. The owner "ann"
+// has 8 sandboxes of 300 MiB, and scanning the files of each takes 30 s. The owner "hog" then writes 7500 MiB. None of
+// ann's sandboxes may be killed.
 func TestSlowScansDoNotKeepTheWriterFromBeingScanned(t *testing.T) {
 	const runs = 20 // The order of the scans is random.
 	wrong := 0
@@ -120,7 +123,9 @@ func TestSlowScansDoNotKeepTheWriterFromBeingScanned(t *testing.T) {
 	}
 }
 
-// A scan of the hog's sandbox takes 0.9 s on a quiet disk, but 20 s while ann writes.
+// A sandbox of the owner "hog" uses 40,000 MiB. Scanning its files takes 0.9 s on a quiet disk, but 20 s once the owner
+// "ann" starts to fill the disk. The slow scans time out and find only part of the files. The Manager must keep the
+// size from the earlier complete scan, and so must kill hog's sandbox and not ann's task.
 func TestAnIncompleteScanDoesNotReplaceACompleteOne(t *testing.T) {
 	var busy atomic.Bool
 	change := changeAttempts(func(a *Attempt) {
@@ -166,8 +171,8 @@ func TestARestingSandboxIsNotScannedAgainAndAgain(t *testing.T) {
 	})
 }
 
-// The hog's task had most of the disk at its last scan, and has deleted its files since. Ann then fills the disk at
-// once.
+// The task of the owner "hog" used most of the disk when its files were last scanned, but has since deleted them. The
+// task of "ann" then suddenly fills the disk. The agent must kill only ann's task, despite the outdated scan.
 func TestAnOldScanDoesNotGetATaskEvicted(t *testing.T) {
 	onNode(t, 100_000, func(n *testNode) {
 		hog, ann := &program{owner: "hog", written: 70_000, scanTakes: 100 * time.Millisecond}, &program{owner: "ann"}

@@ -14,8 +14,8 @@ type State struct {
 
 	// WasShort is true if the previous sample showed a shortage, that is, less free space than tasks need.
 	WasShort bool
-	// BelowMinimumAt is when the free space was last below levelMinimum, not counting the current sample. It is always
-	// set if WasShort is true.
+	// BelowMinimumAt is the time of the last earlier sample whose free space was below levelMinimum, the threshold at
+	// which a shortage begins. It is always set if WasShort is true.
 	BelowMinimumAt time.Time
 	// WasFull is true if, during the current shortage, the disk has been so full that writes probably failed.
 	WasFull bool
@@ -25,14 +25,15 @@ type State struct {
 
 	// Tasks lists the attempts whose files are on this disk.
 	Tasks []Task
-	// ScanningAllSince is when the Manager began to scan the files of all tasks, because Decide returned the step
-	// ScanFiles. It is reset to zero when Decide stops returning that step.
+	// ScanningAllSince is when the Manager began to scan the files of all tasks. The Manager scans them for as long as
+	// Decide returns the step ScanFiles. At other times, ScanningAllSince is zero.
 	ScanningAllSince time.Time
 	// QueuedOwners lists the owners of queued tasks that could run on this node if it were healthy. The list may be
 	// incomplete.
 	QueuedOwners []string
-	// DelayCaused says, for each owner, how long that owner has recently kept other owners waiting. Others have to wait
-	// while an evicted sandbox is given time to delete files, because the node takes no new tasks meanwhile.
+	// DelayCaused says, for each owner, how long that owner's sandboxes have recently kept other owners waiting. A
+	// sandbox that fills the disk gets a grace period to delete files before it is ended. The node takes no new tasks
+	// during that period, so other owners have to wait.
 	DelayCaused map[string]time.Duration
 }
 
@@ -73,8 +74,9 @@ type Task struct {
 
 	// Written is the size of the task's own files at their last scan.
 	Written Amount
-	// SizeIsStale is true if the task is running and Written is unreliable, because the last scan is old or incomplete.
-	// It becomes false when the Manager is scanning all tasks and has completed a scan of this one.
+	// SizeIsStale is true if the task is running and Written may be out of date. The Manager scans all tasks repeatedly
+	// while it needs disk space. Written counts as current only during such a period, and only if the task's last scan
+	// has finished in that period without timing out.
 	SizeIsStale bool
 	// Growth is how much the task's files have grown since the disk ran short of space. The Manager scans them
 	// repeatedly from then on, and Growth is the latest size minus the first complete one.
@@ -83,8 +85,8 @@ type Task struct {
 	// when the files can no longer be scanned but still occupy the disk.
 	MaxUnscanned Amount
 
-	// EvictionBegan is when the Manager ended the task, or blocked its writes, to free disk space. It is zero if
-	// neither has happened.
+	// EvictionBegan is when the Manager began to evict the task to free disk space. The Manager either ends the task
+	// or, for a sandbox, first stops it from writing files. EvictionBegan is zero if the task is not being evicted.
 	EvictionBegan time.Time
 	// AwaitsRescan is true if the Manager has killed a sandbox's writing processes, and has not scanned the sandbox's
 	// files since then.

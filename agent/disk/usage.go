@@ -4,18 +4,22 @@ import (
 	"cmp"
 )
 
-// Written files are taken as the cause of a shortage only if some owner's tasks have written one of these amounts.
-// Evicting tasks that have written less would free too little. Both are fractions of the minimum free space that tasks
-// need.
+// A disk shortage is blamed on the files that tasks have written only if one owner's tasks have together written
+// enough. Otherwise an eviction would free too little. These two constants say how much is enough. Each is a fraction
+// of the free space that a node needs to take tasks, which is 1 GiB or 5% of the disk, whichever is less.
 const (
-	// significantWrites is how much an owner must normally have written. It is 512 MiB on a disk of 20 GiB or more.
+	// significantWrites is the threshold that normally applies. It is 512 MiB on a disk of 20 GiB or more.
 	significantWrites level = 1.0 / 2
-	// noticeableWrites replaces significantWrites in a severe shortage. It is 128 MiB on a disk of 20 GiB or more.
+	// noticeableWrites is the lower amount that applies once less than half of the minimum free space is left. It is
+	// 128 MiB on a disk of 20 GiB or more.
 	noticeableWrites level = 1.0 / 8
 )
 
-// blameShare is the fraction of the disk that an owner's files and images must exceed for the owner to count as large.
-// A large owner is evicted more readily than a small one.
+// blameShare is a fraction of the disk's size. If an owner's files and images occupy more than this fraction, the
+// owner's tasks are evicted more readily when the disk is too full for new tasks:
+//   - They can be evicted until the node takes new tasks again. For other owners, eviction stops as soon as
+//     the minimum free space (levelMinimum) is back.
+//   - They can be evicted for their images alone, if tasks of other owners are waiting for the node.
 const blameShare = 1.0 / 10
 
 // usage says how much of a disk each task and each owner occupies. All amounts are in bytes, or all are in inodes,
@@ -31,8 +35,7 @@ type usage struct {
 	byOwner map[string]int64
 	// writtenByOwner is like byOwner, but leaves out the images.
 	writtenByOwner map[string]int64
-	// endedByOwner holds the total size of the files and images of each owner's ended tasks, which will soon be
-	// removed.
+	// endedByOwner is like byOwner, but for the tasks that have ended and whose containers are still being removed.
 	endedByOwner map[string]int64
 
 	// victim is the task that will be evicted if space has to be freed. It is an index into State.Tasks, or -1 if no
@@ -40,8 +43,9 @@ type usage struct {
 	victim int
 }
 
-// usage adds up the sizes of the tasks' files and images. The parameter lack says how many more bytes and inodes should
-// be free. The result counts only the scarcer of these two resources.
+// usage adds up how much disk space each task and each owner occupies with files and images. The argument says how many
+// bytes and inodes need to be freed. The result is in inodes if the disk is shorter of inodes than of bytes, and
+// otherwise in bytes.
 func (s *State) usage(lack Amount) usage {
 	r := s.scarcer(lack)
 	u := usage{
@@ -68,8 +72,9 @@ func (s *State) usage(lack Amount) usage {
 	return u
 }
 
-// inputOf returns how much space a task's input files take before its program has started. No scan sees them yet, but
-// their archive is about as large as the task's reservation.
+// inputOf estimates the disk space that a task's input files take before its program has started. At that time the
+// files are still in an archive, which scans of the task's files do not see. The estimate is the space that is reserved
+// for unpacking the archive, which is about the archive's size.
 func (s *State) inputOf(t *Task) (total Amount) {
 	for _, r := range s.Reservations {
 		if r.Kind == Input && r.Task == t.ID.Task && r.granted() {
@@ -110,9 +115,11 @@ func (s *State) sharesOfImages(r Resource) []int64 {
 //
 // It first picks the owner who uses the most space. Among that owner's running tasks, it picks:
 //
-//  1. The largest task that has no disk limit or exceeds its limit, if its size is at least noticeableWrites. Tasks
-//     within their limit are spared if possible, because they use only what they asked for.
+//  1. The largest task that has no disk limit or exceeds its limit. A task smaller than noticeableWrites
+//     (128 MiB on a disk of 20 GiB or more) does not qualify.
 //  2. Otherwise the largest task of any kind.
+//
+// This order spares tasks within their limit if possible, because they use only what they asked for.
 func (u usage) chooseVictim() int {
 	s := u.state
 	noticeable := s.at(noticeableWrites).of(u.resource)

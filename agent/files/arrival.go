@@ -30,9 +30,9 @@ var (
 	ErrNeverReady = errors.New("the attempt has ended before it needed its files")
 	// ErrReplaced means that an upload was cancelled because a newer request sends the files of the same task.
 	ErrReplaced = errors.New("another request sends the files of this task now")
-	// ErrStoreFails means that the files are in the cluster's object store, which cannot be read at the moment. An
-	// upload that fails with this error ends the attempt, so that the attempt holds no CPU and memory during the
-	// outage.
+	// ErrStoreFails means that the task's input files cannot be sent to this node, because they are in the cluster's
+	// object store and the store is failing. The attempt then ends instead of waiting, so that it reserves no CPU and
+	// memory during the outage.
 	ErrStoreFails = errors.New("the task's files can't be read now, because the cluster's object store fails")
 )
 
@@ -86,8 +86,9 @@ func (a *Arrival) noteProgress() {
 	a.lastProgress = time.Now()
 }
 
-// Receive stores one upload of the task's input files, a tar archive, in dir. It waits until the attempt is ready for
-// the files. It then calls begin once, and calls next repeatedly to get the pieces of the archive.
+// Receive stores one upload of the task's input files, a tar archive, in dir. It first waits until the attempt is ready
+// for the files. It then calls begin() once to signal that the upload can start, and calls next() for each piece of the
+// archive.
 func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, next func(context.Context) ([]byte, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -217,8 +218,8 @@ func (a *Arrival) Await(ctx context.Context) (Tar, error) {
 
 // end stops waiting and returns the uploaded archive, or an error if the archive has not arrived.
 //
-// The parameter why says which timeout has expired, and normally becomes part of the error. But if the last upload
-// failed because of the node's disk or the object store, the error reports that failure instead.
+// The error normally includes the string argument, which describes the expired timeout. But if the last upload failed
+// because of the node's disk or the object store, the error reports that failure instead.
 func (a *Arrival) end(why string) (Tar, error) {
 	if tar := a.Close(); tar.Path != "" {
 		return tar, nil

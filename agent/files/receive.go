@@ -104,7 +104,8 @@ func Receive(ctx context.Context, dir string, from io.Reader, l Limits, space Sp
 	return Tar{Path: name, reservation: f.reservation}, nil
 }
 
-// store copies a tar to out and checks it on the way. It increments *entries for each entry that arrives.
+// store copies a tar to out, and decompresses it if it is gzipped. It fails if the tar is invalid, exceeds the limits
+// in l, or has an entry that is not allowed. It increments *entries for each entry that arrives.
 func store(out io.Writer, from io.Reader, l Limits, entries *int64) error {
 	start := bufio.NewReader(from)
 	from = start

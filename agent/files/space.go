@@ -64,13 +64,13 @@ func (f *tarFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveNextPiece reserves disk space so that the tar can grow by another piece. disk.NextPiece chooses the size of
-// the piece. writeSize is the size of the current Write, whose data is not on the disk yet.
+// reserveNextPiece reserves disk space so that the tar can grow by another piece, whose size disk.NextPiece chooses.
+// writeSize is the number of bytes that the current Write is about to write.
 //
-// The reservation covers both the tar and the files that will be unpacked from it:
+// The reservation is the sum of two amounts:
 //
-//	for the tar:        writeSize + piece
-//	for unpacking it:   the size of the whole tar, including the new piece
+//   - The part of the tar that is not on the disk yet: writeSize + piece.
+//   - The files that will be unpacked later. They need as much space as the whole tar, including the new piece.
 func (f *tarFile) reserveNextPiece(writeSize int64) error {
 	piece := disk.NextPiece(f.size.Bytes)
 	f.reservedUpTo = f.size.Bytes + piece

@@ -342,7 +342,8 @@ func TestAReceiverWithEnoughToDoSaysSo(t *testing.T) {
 	if a := r.await(); !a.GetBusy() || a.GetToken().GetTask() != "t99" {
 		t.Errorf("got %v, want the last one refused as busy", a)
 	}
-	// Each waiting transfer signals on began when it starts, and would block if nobody received the signal.
+	// The fake server sends on the unbuffered channel "began" during each transfer. Receive once for each transfer that
+	// is still queued, or these transfers would block after they start.
 	go func() {
 		for range maxWaitingTransfers {
 			<-began

@@ -22,16 +22,18 @@ import (
 )
 
 const (
-	// firstReportTimeout is how long a Sender waits for the leader's first progress report before it gives up. A leader
-	// that runs an earlier version never sends a report. The timeout is long enough for the cluster to elect a new
-	// leader.
+	// firstReportTimeout is how long a Sender waits for the leader to respond to its request to move this node's output
+	// to other agents. The leader responds with progress reports, but a leader that runs an earlier version never does.
+	// The timeout is long enough for the cluster to elect a new leader.
 	firstReportTimeout = 15 * time.Second
-	// grantTimeout is how long MayRead waits for the leader's permission. Another agent's read request can arrive
-	// before the permission, because the two use different connections.
+	// grantTimeout is how long MayRead waits for the leader to confirm that another agent may copy a task's output from
+	// this node. The other agent's request can arrive before the leader's confirmation, because they travel over
+	// different connections.
 	grantTimeout = 5 * time.Second
 )
 
-// errNotGranted means that no leader has assigned the output to the agent that wants to read it.
+// errNotGranted means that another agent has asked to read a task's output from this node, but the leader has not
+// permitted that agent to read it.
 var errNotGranted = errors.New("the leader has not permitted it")
 
 // Progress is the progress of moving a leaving node's output to other agents.
@@ -92,8 +94,8 @@ func NewSender(s *spool.Spool, log *slog.Logger) *Sender {
 // then on, whenever the agent connects to a leader, it asks that leader to move the output.
 func (h *Sender) Started() <-chan struct{} { return h.started }
 
-// Run starts the handover, and waits until other agents have fetched this node's output. The parameter within is the
-// time limit. Output that has not been fetched by then is lost.
+// Run asks for this node's task output to be moved to other agents, and waits until they have fetched it. It waits at
+// most for the given duration. Output that has not been fetched by then is lost.
 func (h *Sender) Run(ctx context.Context, within time.Duration) {
 	if _, disk := h.spool.Usage(); disk == 0 || within <= 0 {
 		return

@@ -16,8 +16,8 @@ import (
 
 const timeLimit = 2 * time.Minute
 
-// handingOn starts the handover of an agent that holds one task's output, and calls f while the handover runs. The
-// channel ended is closed when the handover has finished.
+// handingOn starts the handover of an agent that holds one task's output, and calls f while the handover runs. The last
+// argument of f is a channel that is closed when the handover has finished.
 func handingOn(t *testing.T, f func(t *testing.T, a *Sender, ended <-chan struct{})) {
 	synctest.Test(t, func(t *testing.T) {
 		s := spoolIn(t, t.TempDir())

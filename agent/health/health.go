@@ -21,8 +21,9 @@ import (
 const (
 	probeEvery   = 5 * time.Second
 	probeTimeout = 5 * time.Second
-	// probePause is the minimum time between two probes of the engine. Each interrupted attempt triggers an extra
-	// probe, so many interruptions would otherwise flood the engine with probes.
+	// probePause is the minimum time between two health checks (probes) of the container engine. An attempt that ends
+	// with the outcome "interrupted" triggers an early probe, because the engine may be down. Without the pause, many
+	// interrupted attempts would flood the engine with probes.
 	probePause = time.Second
 	// slowProbes is how many consecutive probes have to time out before the node is unhealthy. One timeout is not
 	// enough, because a probe can be slow while the machine starts many containers.
@@ -59,8 +60,9 @@ type Monitor struct {
 		engineProblem  string // engineProblem says why the container engine cannot run tasks.
 		journalProblem string // journalProblem says why the agent cannot write its journal of attempts.
 		diskProblem    string // diskProblem says why the node's disks allow no new tasks.
-		// externalProblem is the reason from Config.Unfit. It keeps the first text for as long as the problem lasts,
-		// because the leader would have to commit each new text to the Raft log.
+		// externalProblem says why the node cannot take tasks, according to the callback Config.Unfit. If the
+		// callback's text changes while the problem lasts, the field keeps the first text. Otherwise the leader would
+		// have to commit each new text to the Raft log.
 		externalProblem string
 		leaving         string
 		images          []string
@@ -98,8 +100,9 @@ func (h *Monitor) Run(ctx context.Context) {
 			probed = time.Now()
 			probe.Reset(probeEvery)
 		case <-h.interrupted:
-			// Probe early only if no probe has timed out since the last successful one. A busy engine needs the full
-			// interval to recover.
+			// An attempt was interrupted, so the engine may be down. Run the next probe early to find out. But if
+			// probes are already timing out, keep the normal interval, because a busy engine needs that time to
+			// recover.
 			if timeouts == 0 {
 				probe.Reset(max(0, probePause-time.Since(probed)))
 			}
@@ -178,8 +181,8 @@ func (h *Monitor) setEngineProblem(why string) {
 	wait.Notify(h.stateChanged)
 }
 
-// checkJournal updates journalProblem. The journal is the agent's on-disk record of its attempts, and no attempt can
-// start unless the journal can be written.
+// checkJournal checks that the journal can be written, and marks the node as unhealthy for as long as it can't. The
+// journal is the agent's on-disk record of its attempts. No attempt can start without writing to it.
 func (h *Monitor) checkJournal() {
 	why := ""
 	if err := h.cfg.Journal.Check(); err != nil {
@@ -212,8 +215,8 @@ func (h *Monitor) TouchDisk() {
 	_ = os.Chtimes(cmp.Or(engine.Layers, engine.Dir), time.Now(), time.Time{})
 }
 
-// Leave marks the node as leaving, so that it gets no more tasks. why is one of the task.Leaving constants, such as
-// task.LeavingStopped.
+// Leave marks the node as leaving, so that it gets no more tasks. The argument gives the reason, and is one of the
+// task.Leaving constants, such as task.LeavingStopped.
 func (h *Monitor) Leave(why string) {
 	h.mu.Lock()
 	h.mu.leaving = why
@@ -221,7 +224,8 @@ func (h *Monitor) Leave(why string) {
 	wait.Notify(h.stateChanged)
 }
 
-// listImages refreshes the list of the node's images, and passes the images that have disappeared to Config.Removed.
+// listImages refreshes the list of the node's images. If images have disappeared from the list, it reports them by
+// calling h.cfg.Removed.
 func (h *Monitor) listImages(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -255,8 +259,8 @@ func (h *Monitor) listImages(ctx context.Context) {
 	}
 }
 
-// ImageUsed tells the Monitor that an attempt uses the image ref. If the list of the node's images lacks that image,
-// the list is updated early.
+// ImageUsed tells the Monitor that an attempt uses the given image. The Monitor normally refreshes its list of the
+// node's images every 30 seconds. It does so sooner if this image is missing from the list, unless the list is full.
 func (h *Monitor) ImageUsed(ref string) {
 	h.mu.Lock()
 	_, known := slices.BinarySearch(h.mu.images, ref)

@@ -25,8 +25,8 @@ type Config struct {
 	// Blobs reads the images in the cluster's object store. It may be nil if the agent is never asked for such an
 	// image.
 	Blobs Blobs
-	// Repository is the repository in which this agent tags the images that it loads into the engine. It comes from
-	// docker.StoredRepository.
+	// Repository is the repository name under which this agent tags the images that it loads into the engine. It has
+	// the form "ecs.internal/agents/<cluster hash>/<node hash>" (see docker.StoredRepository).
 	Repository string
 	// DropPartial frees the partial layers that cancelled pulls have left on the engine. It is optional.
 	DropPartial func(context.Context) error
@@ -36,8 +36,8 @@ type Config struct {
 	// Insecure lists registries ("host" or "host:port") that need neither a valid certificate nor TLS. Registries on
 	// loopback addresses and the engine's insecure-registries are treated the same way without being listed.
 	Insecure []string
-	// DenyLocal keeps tasks from using images that an operator has built or tagged on the node. The registry is then
-	// asked for every image.
+	// DenyLocal makes the agent ignore the images that an operator has built or tagged on the node. If a task names
+	// such an image, the agent looks the name up in the registry instead.
 	DenyLocal bool
 	// Platform is the platform that images must have, such as "linux/amd64". The default is Linux on this machine's
 	// architecture.
@@ -51,8 +51,8 @@ type Config struct {
 	// CacheBytes limits the total size of the downloaded images that are not in use. If CacheBytes is 0, only the free
 	// disk space limits their size.
 	CacheBytes int64
-	// Dir is the directory for the list of images and for the checksums with which damaged layers are detected. If it
-	// is empty, neither survives a restart.
+	// Dir is the directory that stores the list of images and the checksums of their layers. The checksums are used to
+	// detect damaged layers. If Dir is "", the list and the checksums are lost when the agent restarts.
 	Dir string
 	// Disk is asked to reserve disk space before each download. If it is nil, the disk is assumed to have enough space.
 	Disk *disk.Manager

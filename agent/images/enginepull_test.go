@@ -10,7 +10,8 @@ import (
 	"ecs/internal/task"
 )
 
-// proxiedStore is an engine whose proxy needs a password, so that only the engine reaches registries.
+// proxiedStore fakes a Docker engine that reaches registries through a proxy with a password. Docker does not reveal
+// that password, so the agent can't use the proxy, and has to let the engine contact the registries.
 type proxiedStore struct {
 	*store
 	resolves int

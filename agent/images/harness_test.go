@@ -48,7 +48,8 @@ type bench struct {
 	dir   string // dir is the Config.Dir of Images in tests that use synctest.
 	// dial connects to registries. It is read at each connection, so a test can replace it.
 	dial func(context.Context, string, string) (net.Conn, error)
-	// front, if it is set, gets the registry's requests, and may pass them on to reg.
+	// front is an optional handler that intercepts all HTTP requests to the test registry. It may pass them on to
+	// b.reg.
 	front atomic.Pointer[http.HandlerFunc]
 	*Images
 }
@@ -140,8 +141,8 @@ func (b *bench) mustEnsure(t *testing.T, owner, ref string, auth *task.RegistryA
 	}
 }
 
-// wantFailure checks that err is a *runtime.Failure with the outcome want. The error's text must contain every string
-// in says, and no password.
+// wantFailure checks that err is a *runtime.Failure with the given outcome, and that its Reason contains all of the
+// given strings. It also checks that the error's text does not reveal the password.
 func wantFailure(t *testing.T, err error, want task.Outcome, says ...string) {
 	t.Helper()
 	var f *runtime.Failure
@@ -159,7 +160,8 @@ func wantFailure(t *testing.T, err error, want task.Outcome, says ...string) {
 	}
 }
 
-// wantBlame is like wantFailure for the outcome image_unavailable. It also checks that the failure's Blame is want.
+// wantBlame checks that err is an image_unavailable failure that blames the expected party, such as the node or the
+// registry. The failure's reason must contain each of the given strings, and the error must not reveal the password.
 func wantBlame(t *testing.T, err error, want task.Blame, says ...string) {
 	t.Helper()
 	wantFailure(t, err, task.ImageUnavailable, says...)

@@ -3,23 +3,24 @@
 //
 // The rules are:
 //
-//   - An image that the engine has under the requested tag is local: the operator built,
-//     loaded, imported, tagged or pulled it. Every task may run it without a request to
-//     a registry, unless Config.DenyLocal is set.
-//   - For any other image, the registry is asked for the digest of the reference, with the task's own credentials. The
-//     response is valid only for this reference and this caller, which is the task's owner with those credentials. It
-//     is reused for a minute (PermissionTTL), or for an hour (OfflinePermissionTTL) if the registry can't be reached.
-//   - The image that runs is always repository@digest. Moving the tag after the check therefore has no effect. An image
-//     that was pulled for one caller needs the same check for every other caller.
-//   - With the pull policy "always", local images and earlier permissions of the registry are ignored. With the pull
-//     policy "never", nothing is pulled, but the permission check is the same.
-//   - A stored image is an image in the cluster's own object store. It comes from the control nodes, which have checked
-//     that it belongs to the task's owner.
+//   - An image is local if the container engine has it under the requested tag. The operator has built, loaded,
+//     imported, tagged or pulled it. Every task may run it without a request to a registry, unless
+//     Config.DenyLocal is set.
+//   - For any other image, the agent asks the registry for the image's digest, with the task's own credentials.
+//     The response counts as permission, but only for the same image reference, owner and credentials. It is
+//     reused for a minute (PermissionTTL), or for an hour (OfflinePermissionTTL) if the registry is unreachable.
+//   - The task then runs repository@digest, so moving the tag after the check has no effect. Other owners or
+//     credentials need their own check, even if the image is already on the node.
+//   - With the pull policy "always", local images and earlier permissions are ignored. With the pull policy
+//     "never", nothing is pulled, but the permission check is the same.
+//   - A stored image is an image in the cluster's own object store. It comes from the control nodes, which have
+//     checked that it belongs to the task's owner.
 //
-// The packages below this one do the work: internal/registry and blobs read from the two kinds of sources, fetch
-// downloads and verifies the layers, and cache lists and removes the images. The engine keeps the agent's images under
-// tags that no task can name, or under no tag. The agent can therefore tell them from local images even if it has lost
-// all its data.
+// Other packages do most of the work. Package internal/registry reads from registries, and package blobs reads stored
+// images. Package fetch downloads and verifies the layers, and package cache lists and removes the images.
+//
+// The engine keeps the agent's images under tags that no task can name, or under no tag. The agent can therefore tell
+// them from local images even if it has lost all its data.
 package images
 
 import (
@@ -73,13 +74,15 @@ type Request struct {
 	// prewarm request).
 	Task task.ID
 	// IsRetry is true if this is not the task's first attempt. If the node already has the image, Ensure then checks
-	// whether the image's registry or object store is reachable, and sets runtime.Image.Offline if it is not.
+	// whether the image's registry or object store is reachable. If it is not, Ensure sets Offline in the returned
+	// image.
 	//
-	// Offline protects other nodes. An earlier attempt may have failed on another node because of the same outage. If
-	// this attempt succeeded without Offline, the leader would conclude that the other node is faulty.
+	// The leader needs to know of such an outage, because an earlier attempt may have failed on a node that had to
+	// download the image. The leader would otherwise see the task succeed here, and conclude that the other node is
+	// faulty.
 	IsRetry bool
-	// WaitLonger is true if several attempts of the task have already ended. Ensure then waits longer for a source that
-	// sends no data, because the source may just be slow.
+	// WaitLonger is true from the task's third attempt on. Ensure then waits longer for a registry or object store that
+	// sends no data, because it may just be slow.
 	WaitLonger bool
 	// Progress is optional and must not block. It is called a few times a second while Ensure waits for a download, and
 	// never after Ensure has returned. done and total count the compressed bytes of the layers to download. total is 0
@@ -87,16 +90,17 @@ type Request struct {
 	Progress func(done, total int64)
 
 	// refusedBefore is true if this node has already refused the task, because of too little disk space or a damaged
-	// image. Since the task has been sent here again, the agent assumes that no other node can take it.
+	// image. The task has come back, so the agent assumes that no other node can take it. The agent then waits longer
+	// for disk space, and uses a damaged image if it cannot repair the image.
 	refusedBefore bool
 }
 
-// waiter returns the settings with which the request waits for a download or a permission check. Each request has its
-// own settings, even if several requests wait for the same download or check.
+// waiter says how this request waits for a download or a permission check: where progress is reported, and how long the
+// request keeps waiting during an outage. Requests that share a download or a check each have their own fetch.Waiter.
 func (q Request) waiter() fetch.Waiter {
-	// A batch's item must not fail with pull_timed_out just because its registry or object store is down, however short
-	// its pull timeout is. If the timeout passes during an outage, BlamesSource makes the request return the outage's
-	// error instead of the timeout.
+	// If a task's pull timeout passes while the registry or the object store is down, BlamesSource makes the request
+	// fail with the error from that server instead of the timeout. It is set for the items of a batch. An item must not
+	// end as pull_timed_out just because of an outage, even if its pull timeout is very short.
 	w := fetch.Waiter{Progress: q.Progress, Patience: fetch.Brief, BlamesSource: q.Task.IsItem()}
 	if q.Task == "" {
 		w.Patience = fetch.Unlimited
@@ -106,16 +110,18 @@ func (q Request) waiter() fetch.Waiter {
 	return w
 }
 
-// order returns the fetch.Order that downloads the image. name is repository@digest, or the key of a stored image.
+// order returns the fetch.Order that downloads the image. For an image from a registry, pass "repository@digest" as the
+// name. For a stored image, pass its task.ImageKey, the random id with which agents fetch it.
 func (q Request) order(ctx context.Context, direct Direct, name string) (fetch.Order, error) {
 	unpacked, err := direct.RunsUnpacked(ctx, q.Shape)
 	query := cache.Query{Name: name, Ref: q.Ref, Owner: q.Owner, Unpacked: unpacked}
 	return fetch.Order{Query: query, Waiter: q.waiter(), Task: q.Task, LastResort: q.refusedBefore}, err
 }
 
-// Images provides the images for a node's tasks. It is safe for concurrent use. Concurrent calls of Ensure may share
-// one background goroutine, for example for a download. Once Run and those calls have all returned, that goroutine has
-// ended too.
+// Images provides the images for a node's tasks. It is safe for concurrent use.
+//
+// Ensure does some work, such as a download, in background goroutines that concurrent calls may share. None of these
+// goroutines is left once Run and all calls of Ensure have returned.
 type Images struct {
 	cfg       Config
 	catalog   *cache.Catalog
@@ -153,16 +159,17 @@ func newLRU[K comparable, V any]() *lru.Cache[K, V] {
 	return c
 }
 
-// Ensure returns an image that is on the node and that the task may run. It pulls the image if necessary. Every call
-// checks that the node still has the image, so if an image is removed before it runs, another call pulls it again.
+// Ensure returns an image that is on the node and that the task may run. It pulls the image if necessary. If the image
+// is removed before the task starts, call Ensure again. Every call checks that the node still has the image.
 //
 // Cancelling ctx does not stop a download that has begun. The download continues until ctx's deadline, so that a later
 // call for the same image need not start over. If the image's registry or object store is down, Ensure fails within
-// seconds with task.BlameSource (see package outage). The download continues in that case too.
+// seconds, and the error blames that service (task.BlameSource, see package outage). The download continues in that
+// case too.
 //
-// An error is usually a *runtime.Failure (image_not_found, image_denied, image_unavailable, image_invalid, or
-// pull_timed_out at ctx's deadline) whose reason names the image, the registry and what to do. Any other error comes
-// from a cancelled ctx or from the node, for example from its engine.
+// An error is usually a *runtime.Failure whose reason names the image, the registry and what to do. Its outcome is
+// image_not_found, image_denied, image_unavailable or image_invalid, or pull_timed_out if ctx's deadline has passed.
+// Any other error comes from a cancelled ctx or from the node, for example from its container engine.
 func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 	q.refusedBefore = q.Task != "" && i.refusedTasks.Contains(q.Task)
 	image, err := i.find(ctx, q)
@@ -197,8 +204,11 @@ func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 	return image, nil
 }
 
-// Present returns the sorted names of the images that are already on this node, spelled as tasks may spell them. The
-// result is only a hint for the scheduler. An image may have been removed in the meantime, and Present does not check
+// Present returns the sorted names of the images that are already on this node. An image may appear under several names
+// that a task could use, such as "alpine:3" and "docker.io/library/alpine:3". The list also has entries for single
+// layers that an owner need not download again (see task.StoredLayerRef).
+//
+// The list is only a hint for the scheduler. An image may have been removed in the meantime, and Present does not check
 // whether a task may use an image.
 func (i *Images) Present(ctx context.Context) []string {
 	tags, err := i.cfg.Store.List(ctx)

@@ -41,9 +41,12 @@ func TestDenyLocalAsksTheRegistry(t *testing.T) {
 	wantFailure(t, err, task.ImageNotFound, ref, b.host)
 }
 
-// Every task may run a local image, which is one that the engine has under the requested tag. An image that the agent
-// has pulled must not count as local, even after a restart in which the agent forgets the pull. That holds because the
-// image has no tag that a task can name.
+// A private image that the agent has pulled for one owner must stay unavailable to a task without credentials, even if
+// the agent restarts and forgets the pull.
+//
+// The risk is that the image is mistaken for a local image, which any task may run without a check by the registry. An
+// image counts as local if the engine has it under the tag that the task requests. So the agent must not give a pulled
+// image any tag that a task can request.
 func TestAPulledImageIsCheckedForEveryCaller(t *testing.T) {
 	b := newBench(t, nil)
 	b.reg.RequireTokens(401)
@@ -170,7 +173,8 @@ func TestShortNamesGoToTheDefaultRegistry(t *testing.T) {
 	b.mustEnsure(t, "o", "team/app:1", nil, deep)
 	_, err := b.ensure(t, "o", "missing:latest", nil)
 	wantFailure(t, err, task.ImageNotFound, b.host, "missing:latest")
-	// An image that was built on the machine under a short name is local too.
+	// A short name also finds an image that was built on this machine. Docker stores such an image under
+	// "docker.io/library/", whatever the agent's default registry is.
 	b.store.Put("docker.io/library/built:1", runtime.NodeImage{ID: "sha256:b"})
 	b.mustEnsure(t, "o", "built:1", nil, "sha256:b")
 }

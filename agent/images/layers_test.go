@@ -48,7 +48,7 @@ func directBench(t *testing.T) *bench {
 }
 
 // pushOnBase pushes an image with two layers to the test registry. The lower layer has 3 MiB and is the same in every
-// call. The upper layer is built from top.
+// call. The upper layer holds one empty file, whose name is the argument top.
 func (b *bench) pushOnBase(t *testing.T, repo, top string) (digest string) {
 	base := noise(3<<20, 0)
 	digest, err := b.reg.Push(repo, "1", registry.Image{Files: map[string][]byte{"/base": base}, Layers: [][]byte{layers.Tar(top, nil)}})
@@ -135,8 +135,8 @@ func checkThatLayersArePrivate(t *testing.T, b *bench) {
 	_, before := b.ensure(t, "bob", copied, nil)
 	b.mustEnsure(t, "alice", b.host+"/private:1", nil, digest)
 	b.mustEnsure(t, "alice", copied, nil, digest)
-	// Bob passes credentials this time. With the same credentials as before, he would get the cached error of his first
-	// download.
+	// Bob's first request had no credentials. This one has some, which forces a new download. An identical request
+	// would only return the cached error of the first one.
 	_, after := b.ensure(t, "bob", copied, bob)
 	if wantFailure(t, after, task.ImageInvalid, "corrupt"); fmt.Sprint(before) != fmt.Sprint(after) {
 		t.Errorf("got %v without the layer on the node, and %v with it", before, after)
@@ -184,8 +184,8 @@ func TestARedirectGetsNoLoginAndRevealsNothing(t *testing.T) {
 		t.Errorf("got %v, want nothing about that server", err)
 	}
 	works.Store(true)
-	// The failed download pauses before it retries. If Request.Task were set, Ensure would fail during that pause.
-	// Without a task, Ensure waits for the retry.
+	// The download has failed, and is waiting to retry. This request leaves Request.Task empty, so Ensure waits for the
+	// retry. A request for a task would fail instead of waiting, so that the task could try another node.
 	if got, err := b.Ensure(t.Context(), Request{Ref: ref, Owner: "alice", Auth: alice}); err != nil || got.Digest != digest {
 		t.Errorf("got %+v, %v, want the image", got, err)
 	}

@@ -39,8 +39,8 @@ func (b *bench) asTask(t *testing.T, ref string) (longest time.Duration) {
 	}
 }
 
-// sendHalf sends the first half of the registry's response, waits for pause, and then sends the rest. It returns early
-// if the client hangs up.
+// sendHalf sends the first half of the registry's response, sleeps for the given duration, and then sends the rest. It
+// returns early if the client hangs up.
 func (b *bench) sendHalf(w http.ResponseWriter, req *http.Request, pause time.Duration) {
 	whole := httptest.NewRecorder()
 	b.reg.ServeHTTP(whole, req)

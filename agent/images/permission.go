@@ -29,9 +29,9 @@ const (
 	// how long a registry counts as reachable after it has responded.
 	probeTimeout, reachableFor = 2 * time.Second, 250 * time.Millisecond
 
-	// A registry's refusal of an image is cached for refusalTTL, but only after more than uncachedRefusals refusals in
-	// quick succession. So a person who pushes a missing image and tries again succeeds at once, while a batch does not
-	// flood the registry.
+	// Once a registry has refused an image more than 8 times in quick succession, the agent caches the refusal for 20
+	// seconds. This keeps a batch from flooding the registry. The first refusals are not cached, so that a person who
+	// pushes the missing image and retries succeeds at once.
 	uncachedRefusals, refusalTTL = 8, 20 * time.Second
 )
 
@@ -45,8 +45,8 @@ type permission struct {
 	digest string
 	// countedAsPull is true if the request may have counted against the registry's rate limit for pulls.
 	countedAsPull bool
-	// refusal is the registry's refusal, or nil. refusals is the number of consecutive refusals, each less than
-	// 2*refusalTTL after the previous one.
+	// refusal is the error with which the registry refused the request, or nil. The field refusals counts how many
+	// times in a row the registry has refused. The count starts over after 40 s (2*refusalTTL) without a refusal.
 	refusal  error
 	refusals int
 	// The registry is not asked again until the response expires.
@@ -66,7 +66,8 @@ type permissions struct {
 // checkKey identifies a request to a registry that several tasks can share.
 type checkKey struct {
 	permissionKey
-	// unshared is normally nil. Setting it makes the key unique, so that no other task shares the request.
+	// unshared is nil unless the task's pull policy is "always". Such a task needs its own request to the registry, so
+	// it stores a pointer here that makes its key unique.
 	unshared *Request
 }
 
@@ -80,8 +81,9 @@ func (p *permissions) isFresh(ref reference, q Request) bool {
 	return last.refusal == nil && time.Now().Before(last.expires)
 }
 
-// forget drops the cached response, so that the next call of permit asks the registry. If keepIfCounted is set, a
-// response that may have counted as a pull is kept, because asking again could use up the registry's rate limit.
+// forget drops the registry's cached response for an image, so that the next permission check asks the registry again.
+// Some requests may count against the registry's rate limit for pulls. If keepIfCounted is set, the response to such a
+// request stays cached, because asking again could use up that limit.
 func (p *permissions) forget(ref reference, q Request, keepIfCounted bool) {
 	key := p.keyOf(ref, q)
 	if last, _ := p.known.Peek(key); !keepIfCounted || !last.countedAsPull {
@@ -89,8 +91,9 @@ func (p *permissions) forget(ref reference, q Request, keepIfCounted bool) {
 	}
 }
 
-// permit returns the digest of the image that a task may run. The task's pull policy decides whether a cached response
-// is enough. Tasks that need the same response at the same time ask the registry only once.
+// permit asks the registry whether a task may pull an image, and returns the image's digest if so. The registry's
+// response is cached, and tasks that need the same response at the same time share one request. A task with the pull
+// policy "always" makes its own request, unless a refusal is cached.
 func (p *permissions) permit(ctx context.Context, ref reference, q Request) (digest string, _ error) {
 	key := checkKey{permissionKey: p.keyOf(ref, q)}
 	last, _ := p.known.Get(key.permissionKey)
@@ -103,7 +106,8 @@ func (p *permissions) permit(ctx context.Context, ref reference, q Request) (dig
 		key.unshared = &q
 	}
 
-	// A task need not wait for retries if it can fall back on the last permission during an outage.
+	// If the registry is unreachable, the task may be able to use the registry's cached response instead. In that case,
+	// keep the task's wait short, and do not retry a failed request.
 	hasFallback := !always && p.canFallBack(ref, last)
 	waiter := q.waiter()
 	waiter.Progress = nil
@@ -172,9 +176,10 @@ func (p *permissions) check(ctx context.Context, ref reference, q Request, retry
 	return "", err
 }
 
-// errEngineLogin means that a registry has refused the credentials in a request that the engine made. The agent caches
-// this refusal at once, for the duration PermissionTTL. Unlike package registry, the engine does not remember a failed
-// login, and would repeat it for each request.
+// errEngineLogin means that the engine has contacted a registry, and the registry has rejected the credentials. The
+// agent caches this error from its first occurrence, for one minute (PermissionTTL). Otherwise the engine would retry
+// the failed login for every request. The agent's own registry client does not need this, because it remembers failed
+// logins.
 var errEngineLogin = errors.New("the engine's login has failed")
 
 func (p *permissions) resolve(ctx context.Context, ref reference, q Request, retry bool) (registry.Resolved, error) {
@@ -195,12 +200,14 @@ func (p *permissions) resolve(ctx context.Context, ref reference, q Request, ret
 	return registry.Resolved{Digest: digest, Counted: true}, err
 }
 
-// responds reports whether the image's registry is reachable right now. Call it only after permit has succeeded.
+// responds reports whether the image's registry is reachable right now. Call it only after p.permit has succeeded for
+// the same image and request, because responds relies on the response that p.permit has cached.
 func (p *permissions) responds(ctx context.Context, ref reference, q Request) bool {
 	key := p.keyOf(ref, q)
 	last, _ := p.known.Peek(key)
-	// Two cases need no request. A very recent response shows that the registry is reachable. A response older than
-	// PermissionTTL shows that it is not, because permit has just tried to renew that response.
+	// The age of the registry's last response can make a new request unnecessary. If that response is very recent, the
+	// registry is reachable. If it is older than PermissionTTL, it has expired, so permit has just asked the registry
+	// again and got no newer response. The registry is then unreachable.
 	if age := time.Since(last.respondedAt); age < reachableFor || age > PermissionTTL {
 		return age < reachableFor
 	}

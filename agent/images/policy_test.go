@@ -10,7 +10,8 @@ import (
 	"ecs/test/fake/registry"
 )
 
-// with requests the image ref under the given pull policy. The task's owner is the user in auth, or "o" if auth is nil.
+// with calls Ensure for the image ref, using the given pull policy. The task's owner is auth.Username, or "o" if auth
+// is nil.
 func (b *bench) with(t *testing.T, policy task.PullPolicy, ref string, auth *task.RegistryAuth) (runtime.Image, error) {
 	owner := "o"
 	if auth != nil {
@@ -99,8 +100,9 @@ func TestNeverGivesNoPrivateImageToOthersAndDoesNotShowThatItIsThere(t *testing.
 		b.reg.AddUser("bob", bob.Password)
 		b.reg.Private("team/app", "alice")
 		ref, digest := b.host+"/team/app:1", b.push(t, "team/app", "1")
-		// refusals maps each reference to its first refusal, from before the node has the image. Every later refusal
-		// must have the same text.
+		// refusals maps each name of the image (by tag and by digest) to the first error that a request for it got. The
+		// node did not have the image then. Later errors must have the same text, or they would reveal that the node
+		// has the image.
 		refusals := map[string]string{}
 		refused := func(when string, callers ...*task.RegistryAuth) {
 			t.Helper()

@@ -25,8 +25,9 @@ const (
 	// unpackedRatio estimates a layer's unpacked size divided by its compressed size. An estimate is needed because a
 	// registry does not report unpacked sizes.
 	unpackedRatio = 2
-	// unusableTTL is how long the agent caches the error of an invalid image. The shorter refusalTTL applies if the
-	// registry has refused the download, or if pushing the image again can repair it.
+	// unusableTTL is how long the agent caches the error that an image is invalid. An error that may soon go away is
+	// cached only for refusalTTL (20 seconds). That applies if the registry or Docker Engine has refused the image, or
+	// if the registry's copy is damaged and a new push can repair it.
 	unusableTTL = time.Hour
 )
 
@@ -134,7 +135,8 @@ func needsZstd(ref reference, version string) *registry.Error {
 	}
 }
 
-// explainDownload converts an error of package fetch that is about the image into a *registry.Error.
+// explainDownload converts a download's error into a *registry.Error if the image is the problem: it is corrupt,
+// invalid or too large, or the engine refuses it. Other errors are returned unchanged.
 func explainDownload(t registry.Target, err error) error {
 	refusal, refused := errors.AsType[*runtime.Failure](err)
 	switch {
@@ -146,7 +148,8 @@ func explainDownload(t registry.Target, err error) error {
 		return t.Invalid(fmt.Sprintf("%v of %d GiB", unpack.ErrTooLarge, maxUnpacked>>30), nil)
 	case refused:
 		e := t.Invalid("the node's Docker Engine refuses it ("+registry.Clean(refusal.Reason)+")", nil)
-		// The fault may lie with the engine rather than the image, so assume that a later try may work.
+		// The fault may lie with the engine rather than the image, so a retry may succeed. Setting Repairable makes the
+		// agent cache this error for 20 seconds instead of an hour.
 		e.Repairable = true
 		return e
 	}

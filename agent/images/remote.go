@@ -20,8 +20,8 @@ import (
 // does not ask the engine again, and uses the registry's image.
 const localRecheck = time.Second
 
-// remoteImages applies the pull policies to images that are named by a reference to a registry. Its methods are safe
-// for concurrent use.
+// remoteImages gets the images that have a registry name, such as "alpine:3". Following the task's pull policy, it
+// either uses an image that is already on the node or pulls one. Its methods are safe for concurrent use.
 type remoteImages struct {
 	cfg         Config
 	catalog     *cache.Catalog
@@ -29,7 +29,9 @@ type remoteImages struct {
 	puller      *puller
 	// notLocal maps a requested reference to the last time at which the engine had no local image of that name.
 	notLocal *lru.Cache[string, time.Time]
-	// lastRun maps a requested reference to the digest of the image with which the last task has started.
+	// lastRun maps a requested reference, such as "busybox:latest", to the digest of the image that this node most
+	// recently provided for it. Tasks with the pull policy "never" use that image if the tag has since moved to an
+	// image that the node lacks.
 	lastRun *lru.Cache[string, string]
 }
 
@@ -94,7 +96,8 @@ func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runt
 	return runtime.Image{ID: found.ID, Digest: digest, Offline: offline}, nil
 }
 
-// order asks the registry for the digest of the image that the task may run, and returns the Order for that image.
+// order asks the registry whether the task may use the image, and which digest ref points to. A cached response may be
+// used instead. order returns the digest and a request to download that image.
 func (r *remoteImages) order(ctx context.Context, ref reference, q Request) (digest string, _ fetch.Order, _ error) {
 	digest, err := r.permissions.permit(ctx, ref, q)
 	if err != nil {
@@ -113,12 +116,12 @@ func (r *remoteImages) checkPlatform(ref reference, image runtime.NodeImage) err
 	return nil
 }
 
-// local looks for a local image, which is an image that the engine has under the requested tag. A reference with a
-// digest never names a local image.
+// local looks for a local image: one that the engine has under the very tag that the task names, for example after
+// "docker build -t app:1". A reference with a digest never names a local image.
 //
-// The tag is what distinguishes a local image from one that the agent has pulled. A registry digest would not do,
-// because local images can have one too. Docker's containerd image store gives every image a registry digest. Docker's
-// classic store gives one to every image that has been pushed.
+// An image that the agent has pulled does not match, because the engine keeps it under an internal tag. Checking for a
+// registry digest could not tell the two kinds apart, because local images can have one too. Docker's containerd image
+// store gives one to every image, and its classic store to every image that has been pushed.
 func (r *remoteImages) local(ctx context.Context, ref reference) (_ runtime.Image, found bool, _ error) {
 	// The engine keeps the agent's images under internal tags. A task must not be able to run such an image by naming
 	// that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.
@@ -154,12 +157,13 @@ func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request
 	image, err := r.permitted(ctx, ref, q)
 	last, ran := r.lastRun.Get(ref.asked)
 	if !ran && errors.Is(err, runtime.ErrNoImage) {
-		// r.lastRun is empty after a restart of the agent, but the catalog is saved on the disk.
+		// r.lastRun is kept only in memory, so a restart of the agent empties it. Ask the catalog instead, which is
+		// saved on disk and also knows which image was last used for this tag.
 		last = r.catalog.LastDigest(ref.asked)
 	}
 	if errors.Is(err, runtime.ErrNoImage) && last != "" {
-		// In the registry, the tag has moved to a newer image that this node does not have. Use the image that this
-		// node last ran under the tag, as `docker run` would.
+		// In the registry, the tag now points to a newer image, which this node does not have. The task's pull policy
+		// is "never", so use the image that this node last ran under the tag, as `docker run` would.
 		image, err = r.permitted(ctx, ref.pinned(last), q)
 	}
 	if errors.Is(err, runtime.ErrNoImage) || errors.As(err, new(*registry.Error)) {
@@ -169,8 +173,9 @@ func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request
 	return image, err
 }
 
-// permitted asks the registry whether the task's credentials give access to ref, and which digest ref points to. It
-// then looks for the image with that digest on the node.
+// permitted returns the node's copy of the image ref, if the registry gives the task's credentials access to ref. The
+// registry also decides which digest ref stands for. permitted does not download the image. It returns
+// runtime.ErrNoImage if the node has no usable copy with that digest.
 func (r *remoteImages) permitted(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	digest, order, err := r.order(ctx, ref, q)
 	if err != nil {

@@ -10,15 +10,15 @@ import (
 	"ecs/agent/runtime"
 )
 
-// Saver wraps the argument files, a runtime.Saver that saves a container as a new image. id identifies the base image,
-// from which the container was started. The wrapper does two more things:
+// Saver returns a wrapper around a runtime.Saver, which saves a container as a new image. The parameter id identifies
+// the base image, from which the container was started. The wrapper adds two things:
 //
-//   - It remembers the base image for the owner. When the owner runs the new image on this node, the node can then
-//     reuse the base image's layers instead of downloading them.
-//   - If a layer of the base image is damaged on disk, it keeps the damaged files from being saved under the digest of
-//     the intact layer.
+//   - It records that the owner has used the base image. When the owner runs the new image on this node, the
+//     node can then reuse the base image's layers instead of downloading them.
+//   - It checks whether the base image's layers are damaged on disk. Without this check, a damaged layer could
+//     be saved under the digest that identifies the intact layer.
 //
-// If i is nil, Saver returns files unchanged.
+// On a nil *Images, Saver returns the given runtime.Saver without a wrapper.
 func (i *Images) Saver(files runtime.Saver, owner, id string) runtime.Saver {
 	if i == nil {
 		return files

@@ -88,8 +88,9 @@ func (s *storedImages) recipe(ctx context.Context, key task.ImageKey, digest str
 			Holes:    l.GetHoles(),
 			TarBytes: l.GetTarBytes(),
 		})
-		// Allow twice the size in the manifest, plus 1 MiB. That size is only an estimate, because it was computed
-		// without following the links in the layer.
+		// Let the layer unpack to twice the size that the manifest states, plus 1 MiB. The stated size is only an
+		// estimate. It was computed from the paths in the tar, but symbolic links in those paths can put the unpacked
+		// files in other directories, which changes the space that is counted.
 		r.MaxUnpacked += 2*(l.GetUnpacked()-l.GetHoles()) + 1<<20
 	}
 	return r, nil

@@ -29,7 +29,7 @@ const halfALayer = 100 << 20
 
 // interruptedSource is a fake source of image layers. Every download stops halfway:
 //
-//   - The first download makes the method free report a full disk, and hangs until its context ends.
+//   - The first download hangs until its context ends. Meanwhile, free() returns 0 to simulate a full disk.
 //   - The second fails with blobs.ErrLost.
 //   - Later downloads hang until their context ends.
 type interruptedSource struct {

@@ -37,8 +37,8 @@ type storedBench struct {
 	stop  func()
 	owner string // owner is the team or API key on whose behalf the test requests images.
 
-	// holes maps a layer's letter to the bytes that the holes of its sparse files take. config is the configuration of
-	// every image.
+	// holes maps a layer's letter to the total length in bytes of the holes in that layer's sparse files. config is the
+	// configuration of every image.
 	holes  map[string]int64
 	config []byte
 
@@ -68,9 +68,8 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	})
 }
 
-// measure simulates a disk of 25 GiB, on which the agent removes images when less than 2 GiB are free:
-//
-//	free = 2 GiB + b.spare - 1 GiB * number of images
+// measure returns the size and the free space of a simulated 25 GiB disk, on which each image takes 1 GiB. The agent
+// removes images when less than 2 GiB are free, so b.spare is how many bytes of images fit before it does.
 func (b *storedBench) measure(string) (disk.Sample, bool) {
 	s := disk.Sample{Size: disk.Amount{Bytes: 25 << 30}}
 	b.with(func() { s.Free.Bytes = 2<<30 + b.spare - int64(len(b.Names()))<<30 })
@@ -122,7 +121,8 @@ func (b *storedBench) restart() {
 func (b *storedBench) Manifest(_ context.Context, key string) (*ecsv1.ImageManifest, error) {
 	m := &ecsv1.ImageManifest{Config: b.config}
 	for id := range strings.SplitSeq(key, "") {
-		// Each layer exceeds the size up to which layers are downloaded in parallel, so they arrive one by one.
+		// Layers of up to 4 MiB are downloaded in parallel. These layers are one byte larger, so they arrive one by
+		// one.
 		m.Layers = append(m.Layers, &ecsv1.ImageManifest_Layer{Id: id, Digest: "sha256:" + id,
 			Bytes: int64(len(largeLayer)), Unpacked: 1 << 30})
 		m.Layers[len(m.Layers)-1].Holes = b.holes[id]
@@ -183,8 +183,9 @@ func (b *storedBench) get(ctx context.Context, key string) error {
 	return err
 }
 
-// want requests an image, and checks which layers were downloaded since the previous call of want. key identifies the
-// image, and fetched lists the expected downloads. In both strings, each letter stands for one layer.
+// want requests the image with the given key, and checks which layers were downloaded since the previous call of want.
+// In these tests, each layer is named by one letter, and an image's key lists its layers. For example, want("abc", "c")
+// requests an image with the layers a, b and c, and expects that only c is downloaded.
 func (b *storedBench) want(key, fetched string) {
 	b.t.Helper()
 	err, got := b.get(b.t.Context(), key), ""
@@ -221,8 +222,9 @@ func TestImagesLeaveTheEngineWithTheirRecords(t *testing.T) {
 		b.want("xy", "xy")
 		b.with(func() { b.removed = []string{"ab", "b", "xy", "x", "y"} })
 		b.Put("ecs.internal/a:unrecorded", runtime.NodeImage{})
-		// The cluster has deleted both images, but still has layer a. The node keeps image ab so that a later image can
-		// reuse that layer.
+		// Each letter is a layer, so the image "ab" has the layers "a" and "b". The cluster has deleted both images and
+		// all layers except "a". The node keeps its copy of the image "ab", so that a later image can reuse the layer
+		// "a".
 		b.after(time.Hour, "ab")
 		if present := slices.DeleteFunc(b.Present(b.t.Context()), task.IsStoredLayerRef); len(present) > 0 {
 			b.t.Errorf("got %q as present, want neither removed images nor tags", present)
@@ -322,8 +324,8 @@ func TestADownloadOutlivesItsCallerUntilItsTimeLimit(t *testing.T) {
 		b.after(time.Minute, "abc")
 		b.with(func() { b.fetched = "" })
 		giveUp("next", 2*time.Second)
-		// The download of "next" takes 4 seconds, which exceeds the 2-second limit of the request above. The request
-		// below joins that download, so the limit must no longer cancel it.
+		// The call above has started a 4-second download of "next", with a timeout of 2 seconds. The call below joins
+		// that download. The first call's timeout must then no longer cancel the download.
 		b.want("next", "next")
 		giveUp("stopped", time.Minute)
 		b.stop()
@@ -373,8 +375,9 @@ func TestAbandonedDownloadsDoNotDelayTheOwnersNextTask(t *testing.T) {
 		if err := b.get(b.t.Context(), "r"); err != nil || time.Since(began) > time.Second {
 			b.t.Errorf("got %v after %s, want the image after the second that its layer takes", err, time.Since(began))
 		}
-		// The first two downloads lost their callers, but still took both of the owner's download slots. To let "r"
-		// start, the agent must have cancelled only the newer one, "uvwxyz".
+		// The downloads of "abcdef" and "uvwxyz" continued after their callers had given up, and occupied both of the
+		// owner's download slots. To make room for "r", the agent must have cancelled only the newer download,
+		// "uvwxyz". So the engine ends up with the other two images.
 		b.after(time.Minute, "abcdef r")
 	})
 }

@@ -19,7 +19,8 @@ import (
 	"ecs/test/fake/registry"
 )
 
-// bubble runs do within synctest, with a registry that is reached without a real network.
+// bubble runs the given test function in a synctest bubble, where time is simulated. The function gets a bench with a
+// fake registry, which is reached through in-memory connections.
 func bubble(t *testing.T, do func(t *testing.T, b *bench)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -130,7 +131,8 @@ func TestAnOutageIsBridgedForAnHourAndForTheSameCallerOnly(t *testing.T) {
 		b.reg.Fail("", registry.None, 0)
 		b.mustEnsure(t, "o", ref, nil, digest)
 
-		// Once the engine has lost the image, an earlier permission no longer helps during an outage of the registry.
+		// Delete the image from the node. A task now fails while the registry is down, even though the registry has
+		// allowed access to the image within the last hour.
 		b.reg.Fail("", registry.Broken, 0)
 		b.store.Prune()
 		time.Sleep(PermissionTTL)

@@ -88,9 +88,11 @@ func (i *Images) Damage() *damage.Detector {
 	return i.damage
 }
 
-// damagedImages takes the results of Images.find, and returns nil if the image is not damaged. Otherwise it returns the
-// names of the images to remove before the image is downloaded again. These are all downloaded images that contain a
-// damaged layer of the image, because Docker keeps a layer as long as any image contains it.
+// damagedImages returns the names of the images to remove before a damaged image can be downloaded again. It returns
+// nil if the image is not damaged. The arguments image and err are the results of looking up or downloading the image.
+//
+// The list has every downloaded image that contains one of the damaged layers, because Docker keeps a layer as long as
+// any image contains it.
 func (i *Images) damagedImages(ctx context.Context, image runtime.Image, err error) []string {
 	if i.cfg.Direct.Layers().Has(image.ID) {
 		// The agent has unpacked this image itself, without Docker. Images.find has already replaced any damaged layers
@@ -106,10 +108,12 @@ func (i *Images) damagedImages(ctx context.Context, image runtime.Image, err err
 	return append(i.damage.DamagedNames(id), lost.Ref)
 }
 
-// repair removes a damaged image and downloads it again. If containers still use the image after repairWithin, or if
-// the pull policy is "never", repair returns ErrDamaged, so that the task goes to another node. A task that this node
-// has refused before gets the damaged image instead. No other node seems able to take that task, and it might never
-// read the damaged files.
+// repair removes a damaged image and downloads it again. That is impossible if the pull policy is "never", or if
+// containers still use the image after the timeout repairWithin. repair then returns ErrDamaged, so that the task goes
+// to another node.
+//
+// If this node has already refused the task once, probably no other node can take it. repair then returns the damaged
+// image instead of the error, provided that its ID is known. The task might never read the damaged files.
 func (i *Images) repair(ctx context.Context, q Request, damaged runtime.Image, names []string) (runtime.Image, error) {
 	for began := time.Now(); q.Pull != task.PullNever && time.Since(began) < repairWithin; {
 		if i.collector.RemoveDamaged(ctx, names) {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// freedWithin is how long the Guard waits for a kill to free the expected amount. After that time, the Guard no
-	// longer counts on that amount, and may kill more processes.
+	// freedWithin is how long the Guard waits for killed processes to release their memory or process ids. After that
+	// time, it stops assuming that these will become free, and may kill more processes.
 	freedWithin = 2 * time.Second
 	// A task can use memory that belongs to none of its processes, such as files in /dev/shm. If that keeps the task
 	// above its reservation for evictAfter while the node is short of memory, the Guard evicts the task, which kills
@@ -22,19 +22,20 @@ const (
 	leastFiles = 1 << 20
 )
 
-// account tracks one task's use of one resource, either memory in bytes or process ids. Only the goroutine that watches
-// the resource may update it.
+// account tracks how much of one resource a task uses. The resource is either memory (counted in bytes) or process ids.
+// Each resource is monitored by its own goroutine, and only that goroutine may update the account.
 type account struct {
 	*Task
-	reserved int64 // reserved is the task's reservation, or 0 if the task may not use more than it has reserved.
+	reserved int64 // reserved is the task's reservation. It is 0 for a task that has reserved its full limit.
 	used     int64
-	most     int64 // most is the lowered limit on the task's process ids, or 0 if the task has its original limit.
+	most     int64 // most is 0, or the task's process limit while the Guard keeps that limit lowered.
 
-	// stubbornAt is when the Guard found that the task's processes hold less than the task must give back. It is zero
-	// if the task is not in that state.
+	// stubbornAt is when the Guard first found that killing the task's processes might not free enough. For example,
+	// the task's memory may be in files in /dev/shm. stubbornAt is reset to zero when the task's use drops noticeably,
+	// or is back within its reservation.
 	stubbornAt time.Time
 	lastAt     time.Time   // lastAt is when the Guard last killed processes of the task.
-	freeing    int64       // freeing is the part of used that the kills so far are expected to free soon.
+	freeing    int64       // freeing is how much of a.used is expected to become free soon because of earlier kills.
 	finished   func() bool // finished reports whether the last kill has had its full effect.
 }
 
@@ -53,8 +54,9 @@ func (a *account) update(r *resource) {
 // excess returns how far the task will still be above its reservation once the kills so far have taken effect.
 func (a *account) excess() int64 { return a.used - a.freeing - a.reserved }
 
-// expect records that a kill is about to free amount of the resource. It returns amount, capped at what the task can
-// still give back. The function finished reports whether the kill has had its full effect.
+// expect records how much memory, or how many process ids, a kill is about to free. It caps that amount at what the
+// task uses, minus what earlier kills are still expected to free, and returns the capped amount. The callback
+// `finished` must report whether the kill has had its full effect.
 func (a *account) expect(amount int64, finished func() bool) int64 {
 	a.lastAt, a.finished = time.Now(), finished
 	// amount can be too high, because memory that several processes share is counted once for each of them.
@@ -70,9 +72,12 @@ func (a *account) hold(most int64) {
 	}
 }
 
-// level returns how far each task may stay above its reservation, if the tasks together must free amount. The tasks
-// with the largest excess give back first. For example, to free 8 from tasks with the excesses 10, 6 and 1, the level
-// is 4: the first task gives back 6, and the second 2. over must be sorted by excess, the largest first.
+// level returns how far each task may stay above its reservation of memory or process IDs. It chooses that limit so
+// that the tasks together free the given amount. The tasks with the largest excess give back first. For example, three
+// tasks exceed their reservations by 10, 6 and 1, and must free 8 in total. The result is 4: the first task gives back
+// 6, and the second 2.
+//
+// The slice of accounts must be sorted by excess, the largest first.
 func level(over []*account, amount int64) int64 {
 	sum := int64(0)
 	for i, a := range over {
@@ -84,8 +89,9 @@ func level(over []*account, amount int64) int64 {
 	return 0
 }
 
-// relieve frees some of the resource when tasks are close to the limit b, which they share. It takes only from tasks
-// that are above their reservations. It reports whether anything is being freed.
+// relieve frees memory or process ids if a limit that several tasks share is nearly reached. b describes that limit,
+// for example the machine's total memory. relieve kills processes or evicts tasks, but only among the tasks that use
+// more than they have reserved. It reports whether this call or an earlier one is expected to free anything soon.
 func (w *watch) relieve(b bound, all []*account) bool {
 	var over []*account
 	freed := int64(0)
@@ -101,15 +107,17 @@ func (w *watch) relieve(b bound, all []*account) bool {
 	}
 	slices.SortFunc(over, func(a, b *account) int { return cmp.Compare(b.excess(), a.excess()) })
 	wanted := w.step - b.room
-	// If the resource is process ids, lower the limits of all affected tasks before killing anything. Listing a task's
-	// processes is slow, and the tasks would keep starting new ones meanwhile.
+	// Programs reuse freed process ids at once (w.refills). So before killing anything, lower the process limit of
+	// every task that has to give some back. Otherwise these tasks would keep starting processes while the agent lists
+	// the ones to kill, which is slow.
 	if w.refills {
 		w.nextEase = time.Now().Add(freedWithin)
 		to := level(over, wanted-freed)
 		for _, a := range over {
 			if a.excess() > to {
-				// The lowered limit can make a command fail before anything is killed, so record the explanation now.
-				// The error is ignored here, because announce logs errors of Warn.
+				// Record the explanation for the task's owner now, because the lower limit can make a command fail
+				// before any process is killed. An error is ignored here. If processes are killed later, announce calls
+				// Warn again and logs any error.
 				_ = a.container.Warn(w.explain(a.used, a.reserved, "it may have fewer for now"))
 				a.hold(a.reserved + to)
 			}
@@ -117,27 +125,30 @@ func (w *watch) relieve(b bound, all []*account) bool {
 	}
 	for i := 0; i < len(over) && freed < wanted; i++ {
 		freed += w.takeBack(over[i], over[i].excess()-level(over[i:], wanted-freed))
-		// Stop once the shortage is over. wanted also includes a reserve of w.step, but that reserve is not worth
-		// killing the processes of another task.
+		// Stop as soon as the shortage is over. The loop's target includes a little extra (w.step), but that extra is
+		// not worth killing the processes of one more task.
 		if !w.refills && b.room+freed >= 0 {
 			break
 		}
 	}
-	// If nothing could be freed, PID 1 itself holds the memory, for example as the buffered output of commands.
+	// If no memory could be freed, evict the task that exceeds its reservation the most, unless the excess is small.
+	// That task's memory must be held by its PID 1, for example as the buffered output of commands.
 	if freed == 0 && w.inFiles && over[0].excess() > w.step {
 		freed = w.evict(over[0])
 	}
 	return freed > 0
 }
 
-// takeBack tries to free amount of the resource from one task, and returns how much it expects to free. It prefers
-// killing a few processes to killing all of them or evicting the task.
+// takeBack tries to free the given amount of memory or process ids from one task. It returns how much it expects to
+// free. If possible, it kills only as many of the task's processes as that amount requires. Killing all of them, or
+// ending the whole task, is the last resort.
 func (w *watch) takeBack(a *account, amount int64) int64 {
 	if a.inGVisor() {
 		return w.evict(a)
 	}
 	first, others := a.processes()
-	// If the task's use has dropped since a.used was measured, a process has ended by itself. Kill nothing for now.
+	// If the task now uses noticeably less of the resource than at the last measurement (a.used), one of its processes
+	// has ended by itself. Count the difference as freed, and kill nothing for now.
 	if now := w.used(a.cgroup); now < a.used-w.step {
 		return a.used - now
 	}
@@ -148,18 +159,20 @@ func (w *watch) takeBack(a *account, amount int64) int64 {
 			return w.kill(a, others[:i+1], weight)
 		}
 	}
-	// If an earlier kill is still taking effect, wait for it, because it may free more than expected.
+	// Even killing all of these processes would not free enough. But if an earlier kill is still taking effect, it may
+	// free more than expected. In that case, kill nothing for now, and assume that the whole amount will be freed.
 	if a.freeing > 0 {
 		return amount
 	}
 	return w.takeUnheld(a, first, others, weight)
 }
 
-// takeUnheld handles a task whose processes hold less of the resource than the task must give back. first is the task's
-// PID 1, and weight is how much the other processes hold together. It returns how much it expects to free.
+// takeUnheld frees memory or process ids from a task whose processes seem to hold too little to free the needed amount.
+// It returns how much it expects to free. The parameter first is the task's PID 1, and the parameter weight is how much
+// the task's other processes hold together.
 //
-// Killing the processes can free more than weight, because their zombie children, pipes and unlinked files go away too.
-// So takeUnheld tries that first, and evicts the task only if that does not help.
+// takeUnheld kills those other processes anyway. That can free more than they hold, because their zombie children,
+// pipes and unlinked files go away too. It evicts the task only if the kills do not help.
 func (w *watch) takeUnheld(a *account, first process, others []process, weight int64) int64 {
 	fresh := a.stubbornAt.IsZero()
 	if fresh {
@@ -186,7 +199,8 @@ func (w *watch) takeUnheld(a *account, first process, others []process, weight i
 	case len(others) > 0:
 		return w.kill(a, others, a.excess())
 	case unheld > w.step:
-		// This task may soon be evicted. Count its excess as freed, so that other tasks lose no processes meanwhile.
+		// This task may soon be evicted. Report its use above its reservation as already freed, so that the Guard does
+		// not kill the processes of other tasks in the meantime.
 		return a.excess()
 	}
 	return 0
@@ -202,8 +216,9 @@ func (w *watch) kill(a *account, victims []process, amount int64) int64 {
 	return a.expect(amount, func() bool { return w.gone(victims) })
 }
 
-// gone reports whether all the killed processes have released the watched resource. A zombie has released its memory
-// once its other threads have exited, but it still occupies a process id.
+// gone reports whether all the killed processes have released the watched resource, which is memory or process ids. A
+// process that no longer exists has released both. A zombie still occupies its process id. It has released its memory
+// if its thread count is down to 1, which means that all of its threads have exited.
 func (w *watch) gone(victims []process) bool {
 	return !slices.ContainsFunc(victims, func(p process) bool {
 		now, exists := readProcess(p.pid)

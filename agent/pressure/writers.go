@@ -27,9 +27,9 @@ const (
 	signalTimeout = 5 * time.Second
 )
 
-// KillWriters implements disk.Sandbox. It kills the task's processes that have written the most to the disk. It kills
-// every process except PID 1 if all is set, or if the task runs in gVisor, which hides the individual processes from
-// the host.
+// KillWriters kills the task's processes that have written the most to the disk. If the argument "all" is true, it
+// kills every process except PID 1. It does the same for a task in gVisor, because gVisor hides the individual
+// processes from the host. KillWriters implements disk.Sandbox.
 func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.announce("disk", why)
 	if t.inGVisor() {
@@ -56,8 +56,8 @@ func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
 	t.kill(victims)
 }
 
-// WasWarned implements disk.Sandbox. It reports whether the task's owner has ever been warned that this task is
-// affected by a shortage, such as of disk space or memory.
+// WasWarned implements disk.Sandbox. It reports whether the agent has ever stored a warning for this task that the node
+// is short of a resource, such as disk space or memory. The warning is meant for the task's owner.
 func (t *Task) WasWarned() bool { return t.container.WasWarned() }
 
 // BlockWrites implements disk.Sandbox. It keeps the task's files from growing, or lets them grow again. To do so, it

@@ -25,12 +25,14 @@ const (
 	adoptionPause = 4 * time.Millisecond
 )
 
-// adoptionLimiter makes a restarted agent pause between the adoptions of its running attempts, so that they do not
-// delay its first heartbeat to the leader. A busy agent adopts more slowly, because its goroutines wake up late from
-// the pauses.
+// adoptionLimiter limits how fast a restarted agent adopts its running attempts, which means taking them over from its
+// previous process. Adopting them all at once would delay the agent's first heartbeat to the leader.
+//
+// The limiter sleeps between adoptions. On a busy agent the sleeps last longer than requested, so the rate adapts to
+// the load.
 type adoptionLimiter struct {
 	count atomic.Int64
-	turn  chan struct{} // turn is a semaphore that lets only one attempt at a time sleep in the method await.
+	turn  chan struct{} // turn is a semaphore. It makes the attempts pause one after another, not all at once.
 }
 
 func (a *adoptionLimiter) await(ctx context.Context, leaseLeft time.Duration) {

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// collectTimeout is how long an attempt may take to copy its result files from the container to the node's disk. If
-	// the files go to the object store instead, it limits each wait for more data from the container.
+	// collectTimeout is the timeout for copying an attempt's result files out of its container. For a copy to the
+	// node's disk, it applies to the whole copy. An upload to the object store may take longer, and times out only if
+	// the container sends no data for this long.
 	collectTimeout = 30 * time.Second
 	// collectWait is how long an attempt may wait for its turn to copy result files to the node's disk (see
 	// collectSlots). Uploads to the object store do not wait for a turn.
@@ -48,11 +49,13 @@ type collection struct {
 }
 
 // collect copies the files that the task asked for out of the container, and stores them. If that fails, the result
-// says why the files are lost. upload is nil if the cluster has no object store. collect returns nil if the attempt is
-// abandoned meanwhile, or if the program never ran.
+// says why the files are lost. The uploader is nil if the cluster has no object store.
 //
-// If the agent restarts meanwhile, the new agent process collects the files again. It can do so because the container
-// is kept until the leader has the result.
+// collect returns nil if the task asked for no files, or if its program never ran. It also returns nil after an outcome
+// such as a pause or an infrastructure failure, or if the attempt is abandoned during the copying.
+//
+// If the agent restarts during the copying, the new agent process collects the files again. It can do so because the
+// container is kept until the leader has the result.
 func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outputs {
 	if len(c.assigned.Spec.Outputs) == 0 || c.container.handle == nil || c.times.startedAt.IsZero() || !isProgramEnd(outcome) {
 		return nil
@@ -76,10 +79,14 @@ func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outpu
 	return &kept
 }
 
-// collectUntilStopped copies the task's result files out of the container. The copying is cut short if the task is
-// stopped or the node leaves the cluster meanwhile. Without an object store, the files are then lost. With one, the
-// upload gets a little more time, and the node's disk serves as a fallback. The program's result is reported in both
-// cases.
+// collectUntilStopped copies the task's result files out of the container. If the task is stopped or the node leaves
+// the cluster during the copying, the effect depends on where the files go:
+//
+//   - If they go to the node's disk (upload is nil), the copying is cancelled and the files are lost.
+//   - If they go to the object store, the upload gets a little more time. If that is not enough, the files are
+//     copied to the node's disk instead.
+//
+// The program's result is reported even if files are lost, unless uploader.finish discards it to rerun the task.
 func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error) {
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
@@ -110,11 +117,11 @@ func (c *collection) collectToSpool(ctx context.Context, limits collect.Limits) 
 	return c.collector.collect(ctx, c.assigned.Owner, c.container.handle, c.assigned.Spec.Outputs, c.output.entry, limits)
 }
 
-// collectFallback copies the task's result files to the node's disk after their upload has failed. Smaller limits apply
-// on the disk than in the object store.
+// collectFallback copies the task's result files to the node's disk after their upload to the object store has failed.
+// The disk has lower limits for these files than the object store, so some of them may be left out.
 //
-// Stopping the task does not cancel this copying, because the time lost on the upload should not cost the user the
-// files. If the node leaves the cluster, the copying is cancelled after LeaveGrace.
+// Stopping the task does not cancel the copying, because the user should not lose the files just because the failed
+// upload took time. If the node leaves the cluster, the copying is cancelled after LeaveGrace.
 func (c *collection) collectFallback() (task.Outputs, error) {
 	ctx, cancel := afterGrace(c.life.attempt, c.life.staying, LeaveGrace)
 	defer cancel()
@@ -126,8 +133,9 @@ type collector struct{ slots *shares.Pool }
 
 func newCollector() collector { return collector{shares.NewPool(2 * collectSlots)} }
 
-// collect copies the files at the given paths from a container into entry, the attempt's storage on the node's disk. It
-// first waits for a free slot, for at most collectWait.
+// collect copies the files at the given paths from a container to the node's disk. It stores them as a tar in the
+// attempt's spool.Entry. Only a few attempts may copy at once, so collect first waits for its turn. It fails if that
+// wait exceeds collectWait.
 func (c collector) collect(ctx context.Context, owner string, from collect.Source, paths []string,
 	entry *spool.Entry, limits collect.Limits) (task.Outputs, error) {
 	if ctx.Err() != nil {

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// ackTimeout is how long the removal of a container waits for the leader to acknowledge the attempt's result.
-	// Removing a container slows down the machine, so an earlier removal would delay the result.
+	// ackTimeout is how long the runner waits for the leader to acknowledge an attempt's result, before it removes the
+	// container anyway. The runner waits because a removal slows down the machine, and would delay the delivery of the
+	// result.
 	ackTimeout = 2 * time.Second
 	// resultWriteDelay is how long the runner waits before it writes a result to the journal on disk. If the leader
 	// acknowledges the result within that time, the write is skipped. The delay applies only to a result that a
@@ -21,20 +22,19 @@ const (
 	resultWriteDelay = 50 * time.Millisecond
 )
 
-// conclude makes sure that the attempt has ended, and builds its result. It returns:
+// conclude makes sure that the attempt has ended, and builds its result. It returns three values:
 //
-//   - result, which is nil if no result may be reported.
-//   - spooled, which is true if clients may need output that exists only on the node's disk.
-//   - repeatable, which is true if a restarted agent could read the same result from the container. conclude writes the
-//     result to the journal only if it is not repeatable.
+//   - The result is nil if it must not be reported, for example because the attempt's lease has expired.
+//   - spooled is true if clients may need output that exists only on the node's disk.
+//   - repeatable is true if a restarted agent could read the same result from the container. If it is false,
+//     conclude saves the result in the journal on the node's disk.
 //
-// Two attempts of a task must never run at the same time. So conclude waits until Docker confirms the container's end
-// in these cases, in which another attempt may follow:
+// conclude normally waits at most confirmTimeout for Docker to confirm that the container has ended. That limit does
+// not apply in the following cases, because another attempt may follow and two attempts of a task must never run at
+// once:
 //
 //   - The outcome is an infrastructure failure or a pause.
 //   - The task is a sandbox that can resume from saved files, and it was not cancelled.
-//
-// In all other cases, conclude waits at most confirmTimeout for the confirmation.
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	// The exit is timed here, because collecting the output files can take long.
 	failure := disk.Failure{StartedAt: began, ExitedAt: time.Now()}
@@ -63,9 +63,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.ensureEndedSoon(r.life.agent)
 	}
 	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
-	// The program has ended, so the attempt needs no lease any more. Release it before the upload to the object store,
-	// which can take long. If the node lost contact with the leader during the upload, the lease would expire and the
-	// result would be discarded.
+	// The program has ended, so the attempt needs no lease any more. Release the lease before the upload to the object
+	// store, which can take long. Otherwise, losing contact with the leader during the upload would make the lease
+	// expire, and the result would be discarded.
 	if r.upload != nil && !release() {
 		r.life.abandon(lease.ErrLapsed)
 	}
@@ -98,8 +98,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	if spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
-	// A result is repeatable if the container can report the same exit status and output to a restarted agent. The
-	// method report writes a repeatable result to the journal only if the leader is slow to acknowledge it.
+	// A result is repeatable if a restarted agent could read the same exit status and output from the container again.
+	// Any other result is saved to the journal on disk right away. Runner.report saves a repeatable result later, and
+	// only if the leader is slow to acknowledge it.
 	repeatable = err == nil && exit.Repeatable && result.Outcome != task.Interrupted && !spooled && !result.UsesStore() && len(result.RefusedHosts) == 0
 	if !repeatable {
 		r.record.writeResult(result)
@@ -110,8 +111,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 
 // setRetention sets how long the attempt's output stays on the node's disk.
 //
-// Short output is normally stored only in the task's record on the control nodes, but that record holds only the last
-// attempt's output. So if another attempt may follow, setRetention has even short output written to disk and uploaded.
+// A stdout or stderr of up to 8 KiB is normally stored only in the task's record on the control nodes. A retry would
+// replace it there. So if the task may be retried, even such short output is written to disk, and uploaded if there is
+// an object store.
 func (r *Runner) setRetention(mayRetry bool) {
 	spec := &r.assigned.Spec
 	if !mayRetry {

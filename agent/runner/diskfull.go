@@ -18,9 +18,11 @@ const diskFullReason = "the disk of its node was full"
 // noSpaceMessages are the usual ways in which programs report a full disk, in lower case.
 var noSpaceMessages = []string{"no space left", "enospc", "disk is full", "disk full", "enough free space"}
 
-// blameDisk changes the blame for a failed start from BlameNode to BlameDisk if the node lacked disk space. err is the
-// error of the start. BlameNode would make the leader keep the owner's similar tasks off this node, although another
-// owner may have filled the disk.
+// blameDisk changes result.Blame from BlameNode to BlameDisk if an attempt failed to start while the node lacked disk
+// space. err is the error with which the start failed.
+//
+// After a BlameNode failure, the leader keeps similar tasks of the same owner off this node. After BlameDisk it does
+// not. That is fairer, because another owner may have filled the disk.
 func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, err error, result *task.Result) {
 	if result.Blame != task.BlameNode || result.Outcome != task.Interrupted {
 		return
@@ -31,11 +33,13 @@ func blameDisk(ctx context.Context, manager *disk.Manager, began time.Time, err 
 	}
 }
 
-// explainByDisk changes the result of a task that has failed while the disk was full. A task has failed if its program
-// has exited with an error, or if its output files did not fit on the disk.
+// explainByDisk updates the result of a task that failed while the disk was full. "Failed" means that the program
+// exited with a nonzero code, or that its output files did not fit on the disk.
 //
-//   - If the task or its owner had filled the disk, or if the task cannot be retried, it only sets result.Reason.
-//   - In all other cases, it also changes the outcome to task.Interrupted, so that the task is retried.
+// explainByDisk names the full disk in result.Reason. It also changes the outcome to task.Interrupted, so that the task
+// is retried, except in two cases:
+//   - The task itself, or other tasks of its owner, filled the disk.
+//   - The task does not allow retries.
 func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment,
 	failure disk.Failure, result *task.Result) {
 	lostOutputs := result.Outputs != nil && result.Outputs.Lost == diskFullReason
@@ -45,8 +49,9 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment,
 	}
 	failure.SaysNoSpace = lostOutputs || saysNoSpace(result)
 	cause, lacking := manager.Explain(ctx, a.ID, failure)
-	// If the outputs are lost although the containers' disk had space, the agent stores them on a separate disk. The
-	// program cannot write to that disk, so the loss is treated as the fault of others.
+	// Continue if output files were lost, even if the disk that holds the containers had space. In that case, the full
+	// disk was a different one, on which the agent keeps output files. The program cannot write to that disk, so the
+	// code below does not blame the task.
 	if cause == disk.NotTheDisk && !lostOutputs {
 		return
 	}

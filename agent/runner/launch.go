@@ -15,16 +15,18 @@ import (
 )
 
 const (
-	// createTimeout and startTimeout limit how long Docker may take to create and to start a container. The time that a
-	// start waits in the runtime's queue does not count. That wait has no timeout of its own, but the lease and the
-	// stallWatch still apply.
+	// createTimeout and startTimeout limit how long Docker may take to create and to start a container. Only a limited
+	// number of containers start at once, so a start may first wait in a queue. That wait does not count towards
+	// startTimeout, and has no timeout of its own. The attempt's lease and the watchdog for hanging starts (stallWatch)
+	// still apply.
 	createTimeout = time.Minute
 	startTimeout  = time.Minute
-	// slowImage is how long an attempt that waits for its image may postpone the removal of old containers. After that
-	// time the removals go ahead, because the image may need the disk space that they free.
+	// slowImage is how long an attempt may wait for its image before the agent resumes removing old containers. The
+	// agent postpones those removals while an attempt starts, because they would slow the start down. But an image that
+	// takes longer may need the disk space that they free.
 	slowImage = 250 * time.Millisecond
-	// briefAttempts is how many of a task's first attempts give up quickly if the registry sends no data. The problem
-	// may be limited to one node, so a retry on another node may succeed. Later attempts wait longer.
+	// The first briefAttempts attempts of a task give up quickly if the registry sends no data. The problem may be
+	// limited to one node, so a retry on another node may succeed. Later attempts wait longer.
 	briefAttempts = 2
 	// unpackRate is the lowest expected rate, in bytes per second, at which ecs-init unpacks a task's input files on a
 	// busy disk.
@@ -188,8 +190,8 @@ func (l *launcher) create() error {
 	return nil
 }
 
-// start starts the program. The start may first have to wait in the runtime's queue. Its timeout, startTimeout plus the
-// time for unpacking the input files, begins only after that wait.
+// start starts the program. It may first have to wait in the runtime's queue of container starts, and that wait does
+// not count toward the timeout. The timeout is startTimeout plus the time allowed for unpacking the input files.
 func (l *launcher) start() error {
 	if err := l.life.check(); err != nil {
 		return err
@@ -285,7 +287,8 @@ func (l *launcher) takeWarm() (taken bool, err error) {
 	return true, nil
 }
 
-// startCold starts the program in a new container, after its warm container has ended before the program could start.
+// startCold starts the program in a new container. It is the fallback for an attempt that was given a warm container,
+// if that container ended before the program could start.
 func (l *launcher) startCold() error {
 	l.stall.revoke()
 	if err := l.life.check(); err != nil {

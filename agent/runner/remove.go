@@ -14,7 +14,8 @@ const (
 	// maxPostponed is how many containers may wait for their removal at the same time.
 	maxPostponed = 128
 	// maxRemovalDelay is the longest time that a container's removal is postponed. It is shorter than the container's
-	// lease. The fence watches a container until it is removed, and would have to kill it if the lease ran out first.
+	// lease, which is no longer renewed once the attempt has ended. If the lease ran out before the removal, the fence
+	// would have to kill the container.
 	maxRemovalDelay = 5 * time.Second
 	// postponedMemoryDivisor limits the memory of the containers that wait for removal:
 	//
@@ -107,9 +108,11 @@ func (b *burst) current() <-chan struct{} {
 	return b.idle
 }
 
-// await delays the removal of a container while other attempts are starting, for at most maxRemovalDelay. memory is the
-// container's peak memory use in bytes. diskNeeded is closed when the disk is getting full. await then returns at once,
-// so that the removal frees the container's files.
+// await delays the removal of a container while other attempts are starting, for at most maxRemovalDelay. It returns
+// early if diskNeeded is closed, which means that the disk is getting full and the container's files must go.
+//
+// memory is the container's peak memory use in bytes. There is no delay if too many containers, or too much memory in
+// total, would then be waiting for removal.
 func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struct{}) {
 	if !b.addPostponed(1, memory) {
 		return
@@ -128,8 +131,11 @@ func (b *burst) await(ctx context.Context, memory int64, diskNeeded <-chan struc
 	}
 }
 
-// addPostponed adds containers to b.postponed, and subtracts their memory from b.memoryBudget. Negative arguments undo
-// that. If maxPostponed or the budget would be exceeded, it changes nothing and returns false.
+// addPostponed records that a number of containers are waiting for removal. The parameter memory is their peak memory
+// use in bytes, which is subtracted from b.memoryBudget. A call with negative arguments undoes an earlier call.
+//
+// It changes nothing and returns false if more than maxPostponed containers would be waiting, or if their memory does
+// not fit in the budget.
 func (b *burst) addPostponed(containers int, memory int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

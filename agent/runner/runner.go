@@ -73,8 +73,8 @@ type Reporter interface {
 	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
 }
 
-// Health is the node's health monitor, implemented by *health.Monitor. A runner asks it to test whether the disk
-// responds. A runner also tells it which image the attempt uses, and whether the attempt was interrupted.
+// Health is the node's health monitor, implemented by *health.Monitor. A runner uses the monitor to test whether the
+// disk responds, to report which image the attempt uses, and to report that the attempt was interrupted.
 type Health interface {
 	TouchDisk()
 	ImageUsed(ref string)
@@ -125,8 +125,8 @@ func NewFactory(cfg Config) *Factory {
 // progress have finished, or when ctx ends.
 func (f *Factory) StopStarting(ctx context.Context) { f.starts.wait(ctx) }
 
-// Runner runs one attempt. Only one goroutine at a time may call Stop and EndForLeaving. Any goroutine may call the
-// other methods while Run is in progress.
+// Runner runs one attempt. While Run is in progress, the other methods may be called from any goroutine. However, calls
+// of Stop and EndForLeaving must be made one at a time.
 type Runner struct {
 	assigned  Assignment
 	cfg       *Config
@@ -177,9 +177,9 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
 		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec, a.Headers), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
-		// Write the program's stdout and stderr to disk before the container ends. Until then, the container has the
-		// only copy that survives an agent restart. An abandoned attempt reports no result, so its output is not
-		// needed.
+		// Write the program's stdout and stderr to disk before the container ends. Output that is not on disk yet
+		// survives an agent restart only inside the container. Skip this for an abandoned attempt, which reports no
+		// result and so needs no output.
 		if !r.life.abandoned() {
 			r.output.secure()
 		}
@@ -202,7 +202,8 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 // if it will report nothing. spooled is true if the program's output has to stay on the node's disk for clients to
 // read.
 func (r *Runner) Run(onEnded func(result *task.Result, spooled bool)) (leftover bool) {
-	// Release the contexts of r.life. The attempt has ended by then, so this call abandons no work.
+	// r.life.abandon is a context's cancel function. Here it only releases the attempt's contexts, because the attempt
+	// is already over when Run returns.
 	defer r.life.abandon(nil)
 	defer r.output.securing.Wait()
 	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
@@ -219,8 +220,9 @@ func (r *Runner) Run(onEnded func(result *task.Result, spooled bool)) (leftover 
 	if result == nil {
 		onEnded(nil, false)
 	} else {
-		// If the program will be retried, this attempt's output stays on the node even if the object store has a copy.
-		// Clients that stream the task's output read it from the agent.
+		// If the failed program will be retried, keep this attempt's output on the node, even if the object store has a
+		// copy. Clients that stream the task's output need it here, because they read from the agent and not from the
+		// object store.
 		willRetry := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
 		if !spooled {
 			r.output.entry.EvictFirst()
@@ -353,17 +355,21 @@ func (r *Runner) Abandon(why error) { r.life.abandon(why) }
 // Abandoned returns why the attempt was abandoned, or nil.
 func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 
-// Stop ends the attempt. The parameter why holds the outcome to report. A running program gets its stop signal, and is
-// killed after the grace period. A later call can only shorten that period.
+// Stop ends the attempt with the outcome and the reason in the argument "why". A running program gets its stop signal,
+// and is killed if it still runs after the grace period. Calling Stop again can shorten the grace period, but cannot
+// extend it.
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
 
 // Saved reports whether the attempt was stopped because its sandbox is being paused (the outcome task.Paused). This
 // includes a stop that was requested before the agent restarted.
 func (r *Runner) Saved() bool { return r.life.saved() }
 
-// EndForLeaving ends the attempt because the node is leaving the cluster. If the program has not ended yet, the attempt
-// reports no result to the leader. If it has ended, EndForLeaving cuts short the collection and upload of its files,
-// and the result is normally still reported (see uploader.finish).
+// EndForLeaving ends the attempt because the node is leaving the cluster.
+//
+// If the program has not ended yet, no result is reported to the leader, so the task can run on another node. If the
+// program has ended, EndForLeaving cancels the collection and upload of its files, and the result is still reported.
+// The exception is an at_least_once task whose upload is incomplete: its result is discarded, so that the task runs
+// again.
 func (r *Runner) EndForLeaving() {
 	r.life.leave(errLeaving)
 	switch cut := r.collection.cancel.Load(); {

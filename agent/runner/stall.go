@@ -12,11 +12,12 @@ import (
 	"ecs/internal/wait"
 )
 
-// firstStall and laterStall are how long the start of an attempt may take before it counts as hanging. The time begins
-// anew whenever another program starts on the node, because that shows that the node works.
+// firstStall and laterStall are how long the start of an attempt may take before it counts as hanging. The timer
+// restarts whenever another task's program starts on this node, because that shows that the node works.
 //
 // firstStall applies to a task's first attempt, and laterStall to its retries. A retried task may simply be slow to
-// start, so laterStall is longer than createTimeout and startTimeout.
+// start. So laterStall is longer than the timeouts for creating and for starting a container, which are one minute
+// each.
 const firstStall, laterStall = 20 * time.Second, 90 * time.Second
 
 // probeEvery is how often an attempt checks that the disk still responds, while the attempt waits for its image.
@@ -37,7 +38,7 @@ type stallWatch struct {
 	mu        sync.Mutex
 	timer     *time.Timer
 	watching  bool
-	permitted bool // permitted is true once permit has allowed the start, so the program may have started.
+	permitted bool // permitted is true once the program may have started. The watchdog then no longer fires.
 }
 
 func newStallWatch(ctx context.Context, id task.AttemptID, node *atomic.Pointer[time.Time], report func()) *stallWatch {
@@ -81,8 +82,9 @@ func (w *stallWatch) pause() (resume func()) {
 	return func() { w.watch(true) }
 }
 
-// pauseAndProbe is like pause, but still detects a frozen disk, which would block the step forever. It calls probe
-// every probeEvery to test the disk, and the watchdog runs only during those calls.
+// pauseAndProbe suspends the watchdog for a long step, such as an image pull, until resume is called. Unlike pause, it
+// still detects a frozen disk, which would block that step forever. It calls the function probe at intervals of
+// probeEvery to test the disk. The watchdog runs during each call, so it fires if the call hangs.
 func (w *stallWatch) pauseAndProbe(probe func()) (resume func()) {
 	w.watch(false)
 	ctx, cancel := context.WithCancel(w.ctx)
@@ -113,8 +115,8 @@ func (w *stallWatch) permit() error {
 	return context.Cause(w.ctx)
 }
 
-// revoke undoes a call of permit, and restarts the watchdog's timer. The caller must be certain that the program has
-// not started.
+// revoke withdraws the permission to start the program, and restarts the watchdog's timer. The caller must be certain
+// that the program has not started.
 func (w *stallWatch) revoke() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -122,7 +124,8 @@ func (w *stallWatch) revoke() {
 	w.timer.Reset(w.limit)
 }
 
-// end stops the watchdog. It reports whether permit has allowed the start, in which case the program may have started.
+// end stops the watchdog. It returns true if the program may have started, that is, if a call of w.permit has succeeded
+// and has not been revoked.
 func (w *stallWatch) end() (permitted bool) {
 	w.watch(false)
 	return w.permitted // No lock is needed, because only the calling goroutine writes this field.

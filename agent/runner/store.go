@@ -12,15 +12,17 @@ import (
 	"ecs/internal/task"
 )
 
-// uploadGrace is how long the upload of a result may continue after the node has begun to leave the cluster. An upload
-// of result files gets the same extra time if the task is stopped during that upload.
+// uploadGrace is how much longer an upload to the object store may run after one of these events:
+//   - The node begins to leave the cluster. This applies to stdout, stderr and result files.
+//   - The task is stopped while its result files are being uploaded. This applies only to those files.
 const uploadGrace = 3 * time.Second
 
 // reasonIncomplete tells the user why a result has less output or fewer files than the task's limits allow.
 const reasonIncomplete = "only a part of the output or the files was kept, because the object store did not accept them in time and the agent had no space for them"
 
-// minStoreWait is the minimum time for which a task of a batch keeps trying to upload its result while the object store
-// is failing. Tasks of a batch wait because the results of a whole batch might not fit on the node's disk.
+// minStoreWait is how long a task of a batch keeps retrying the upload of its result while the object store is failing.
+// If the task's program has run for longer than this, its run time is the limit instead. Other tasks fall back to the
+// node's disk, but the results of a whole batch might not fit there.
 const minStoreWait = 10 * time.Minute
 
 // uploader uploads the result of an attempt to the object store, and decides what happens if the upload fails.
@@ -52,11 +54,11 @@ func (s *uploader) shouldWaitForStore() bool {
 	return c.assigned.ID.Task.IsItem() && s.Usable() && c.container.state == ended && c.life.work.Err() == nil && c.life.staying.Err() == nil
 }
 
-// keepWaiting reports whether the attempt still has time to wait for a failing object store. It may wait for
-// max(minStoreWait, the program's run time) after the program's end. The wait is limited, because the attempt's CPU and
-// memory stay reserved meanwhile.
+// keepWaiting reports whether there is still time to wait for the object store to recover and accept the attempt's
+// result. The wait counts from the program's end. It may last 10 minutes (minStoreWait), or as long as the program ran
+// if that is longer. There is a limit because the attempt's CPU and memory stay reserved during the wait.
 //
-// When the time is up and the task is at_least_once, keepWaiting sets gaveUp, so that the task runs again.
+// If the time is up and the task is at_least_once, keepWaiting sets s.gaveUp, which makes the task run again.
 func (s *uploader) keepWaiting() bool {
 	c := s.collection
 	if !s.gaveUp.Load() && time.Since(c.times.endedAt) < max(minStoreWait, c.times.Run) {
@@ -69,7 +71,8 @@ func (s *uploader) keepWaiting() bool {
 // collect uploads the task's result files to the object store. If the upload fails or is cancelled, collect keeps as
 // many files as possible on the node's disk instead.
 //
-// interrupt ends if the task is stopped or the node leaves the cluster. The upload may then continue for uploadGrace.
+// The given context is cancelled when the task is stopped or the node leaves the cluster. The upload may then continue
+// for another 3 s (uploadGrace).
 func (s *uploader) collect(interrupt context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(s.collection.life.attempt, interrupt, uploadGrace)
 	defer cancel()
@@ -86,8 +89,9 @@ func (s *uploader) collect(interrupt context.Context) (task.Outputs, error) {
 	}
 }
 
-// try uploads the task's result files. If the upload fails, it copies them to the node's disk instead. stalled is true
-// if the object store did not accept the files in time, and not all of them could be kept on the disk either.
+// try uploads the task's result files to the object store. If the upload fails, it copies them to the node's disk
+// instead. The result `stalled` means that neither worked: the object store did not accept the files in time, and the
+// disk could not keep all of them.
 func (s *uploader) try(interrupt, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	c := s.collection
 	job := upload.Files{From: c.container.handle, Paths: c.assigned.Spec.Outputs, ReadTimeout: collectTimeout,
@@ -125,11 +129,11 @@ func (s *uploader) try(interrupt, uploading context.Context) (kept task.Outputs,
 	return kept, stalled, err
 }
 
-// finish waits until the object store has the attempt's output, and records the upload in result. It discards the
-// result, so that the task runs again, in two cases:
+// finish waits for the upload of the attempt's stdout and stderr, and records in result what the object store has
+// received. In two cases, finish discards the result of an at_least_once task, so that the task runs again:
 //
-//   - The attempt has given up waiting for the store.
-//   - The node is leaving the cluster, the result is incomplete, and the task is allowed to run more than once.
+//   - The object store kept failing until the attempt's time to wait for it ran out.
+//   - The node is leaving the cluster, and some output or result files were lost because their upload failed.
 func (s *uploader) finish(result *task.Result) {
 	c := s.collection
 	persist := func(fitsSpool bool) bool {
@@ -150,8 +154,8 @@ func (s *uploader) finish(result *task.Result) {
 	}
 }
 
-// afterGrace returns a child context of parent. When trigger ends, the child lives on for the duration grace, and is
-// then cancelled with the same cause as trigger.
+// afterGrace returns a child of the parent context. The child is cancelled one grace period after the trigger context
+// has ended, and gets the trigger's cause.
 func afterGrace(parent, trigger context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	unwatch := context.AfterFunc(trigger, func() {

@@ -16,7 +16,8 @@ const (
 	// runningAfter is how long the runner waits before it tells the leader that the program is running. If the program
 	// ends sooner, only its result is reported, which saves an entry in the Raft log.
 	runningAfter = 500 * time.Millisecond
-	// drainTimeout is how long the runtime may take to report the end of a killed program.
+	// drainTimeout is how long the runner waits for a program's exit status after it has killed the program. After an
+	// agent restart, the runner also waits at least this long for the exit status before it enforces the run timeout.
 	drainTimeout = 10 * time.Second
 	// limitSlack is the extra time that the runner gives ecs-init to end a program that has exceeded its run timeout.
 	// After that time, the runner kills the program itself.
@@ -78,11 +79,13 @@ func (w *waiter) wait() (runtime.Exit, error) {
 		case <-running.C:
 			w.resumeBackground()
 			w.cfg.Reporter.Running(w.assigned.ID, w.times.startedAt)
-			// From now on, write all output to disk, so that it survives even if the agent and the container both die.
+			// Until now, short output may have been kept only in memory. Write it to disk, and write further output as
+			// it arrives. The output then survives even if the agent and the container both die.
 			w.output.securing.Go(w.output.entry.Secure)
 		case <-limit:
-			// The program may have ended in time, with its last output still waiting for a slow client to read it. Flow
-			// ends such a wait and then returns true. In that case, allow a little more time for the exit status.
+			// The time limit has passed. But the program may have ended in time, and its last output may just be
+			// waiting for a slow client. Flow() stops the output from waiting for clients, and reports whether any was
+			// waiting. If so, allow a little more time for the exit status to arrive.
 			if w.output.entry.Flow() {
 				limit = time.After(limitSlack)
 				continue
@@ -167,9 +170,9 @@ func (w *waiter) endProgram(exits <-chan waitResult, giveUp context.CancelFunc, 
 	return e.exit
 }
 
-// awaitStopped sends the program its stop signal, and waits until the program ends or its grace period has passed. The
-// result over is true if the program has ended. After a run timeout, awaitStopped returns at once, because ecs-init has
-// already sent the signal and waited.
+// awaitStopped sends the program its stop signal, and waits until the program ends or its grace period has passed. It
+// returns true if the program has ended. If the program is being ended for running too long, awaitStopped returns false
+// at once, because ecs-init has already sent the signal and waited.
 func (w *waiter) awaitStopped(exits <-chan waitResult, why error) (e waitResult, over bool) {
 	killAt := w.life.killAt.Load()
 	if killAt == nil || errors.Is(why, errRunTime) {

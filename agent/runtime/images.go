@@ -24,15 +24,15 @@ type ImageStore interface {
 	// Load loads an archive in the format of `docker save`. It has no time limit of its own. The error is a *Failure if
 	// the engine cannot unpack the image.
 	Load(ctx context.Context, archive io.Reader) error
-	// Resolve lets the engine ask a registry for the digest of ref, with the task's own credentials, which may be nil.
-	// Its errors are those of Pull.
+	// Resolve returns the digest of ref. The engine asks the registry for it, using the task's own credentials (auth),
+	// which may be nil. Resolve returns the same kinds of errors as Pull.
 	Resolve(ctx context.Context, ref string, auth *task.RegistryAuth) (digest string, err error)
-	// Pull fetches ref, which has the form repository@digest, with the task's own credentials. It creates no tag, and
-	// gives up when ctx ends. If Pull knows why it failed, the error is a *Failure whose Reason does not name the
-	// image.
+	// Pull fetches an image with the task's own credentials. ref has the form repository@digest. Pull creates no tag,
+	// and gives up when ctx ends. If the cause of an error is known, the error is a *Failure. Its Reason leaves out the
+	// image's name, unless the pull has timed out.
 	//
-	// Pull calls progress whenever bytes have arrived. arrived is the number of bytes so far, and size is the total
-	// size of the layers whose download has begun.
+	// Whenever data arrives, Pull calls progress with two byte counts: the bytes received so far, and the total size of
+	// the layers whose download has begun.
 	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(arrived, size int64)) error
 	// PullSettings returns the engine's current settings for pulls.
 	PullSettings(ctx context.Context) (PullSettings, error)
@@ -50,8 +50,9 @@ type ImageStore interface {
 type PullSettings struct {
 	Version string // Version is the engine's version.
 	NoZstd  bool   // NoZstd means that the engine can't unpack layers that are compressed with zstd.
-	// LayerDirs is a pattern for filepath.Glob that matches the directories of the engine's unpacked layers. It is
-	// empty unless the agent can unpack a layer into such a directory itself.
+	// LayerDirs is a pattern for filepath.Glob that matches the directories of the engine's unpacked layers. It is set
+	// only if the agent can unpack layers directly into these directories. That requires an engine that uses overlayfs
+	// and does not remap user ids.
 	LayerDirs string
 	// Insecure and InsecureNetworks list the registries that the engine uses without a valid certificate or without
 	// TLS. Each element of Insecure has the form "host" or "host:port".

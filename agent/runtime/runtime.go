@@ -66,7 +66,8 @@ type Engine struct {
 	Memory   int64
 	// Dir is the directory in which the engine stores images, containers and volumes. It is empty if it is unknown.
 	Dir string
-	// Layers is the directory that holds the files that containers write. It is empty if those files are in Dir.
+	// Layers is the directory under which the containers' writable layers are stored, if that is outside Dir. An
+	// example is /var/lib/containerd, when Docker uses containerd's image store. Otherwise Layers is empty.
 	Layers string
 	// Unfit, if set, is the reason why the node should take no tasks although the engine works.
 	Unfit string
@@ -79,8 +80,8 @@ type Engine struct {
 	Hosts bool
 	// HostsWhy is the reason why Hosts is false.
 	HostsWhy string
-	// Headers is true if the agent can add headers to the HTTP requests of tasks. A task needs this feature if its
-	// Spec.Authority is set.
+	// Headers is true if the agent can add headers to the HTTP requests of tasks. A task that uses this feature has
+	// Spec.Authority set.
 	Headers bool
 	// GVisor is true if tasks can use IsolationGVisor.
 	GVisor bool
@@ -94,8 +95,8 @@ type Engine struct {
 	Exec bool
 	// Saves is true if the files of a container can be saved as an image.
 	Saves bool
-	// KeepsHoles is true if sparse files stay sparse when the node unpacks a stored image. This must hold both for
-	// containers that the engine starts and for those that are started without it.
+	// KeepsHoles is true if sparse files stay sparse when the node unpacks a stored image. It is true only if they stay
+	// sparse in all containers, whether the engine starts them or not.
 	KeepsHoles bool
 	// PullsImages is true if the agent leaves downloads from registries to the engine. That is necessary if only the
 	// engine knows the password for its HTTP proxy (see PullSettings.OnlyEngineReaches).
@@ -105,7 +106,8 @@ type Engine struct {
 	// DirectWhy explains why Direct is empty. It is set if the agent is configured to start containers without the
 	// engine, but cannot do so.
 	DirectWhy string
-	// DirectEgressWhy explains why the engine has to start the tasks that use NetworkEgress, although Direct is set.
+	// DirectEgressWhy explains why tasks with outgoing network access (NetworkEgress) still need the engine to start
+	// their containers. It is set only if the agent starts other containers without the engine.
 	DirectEgressWhy string
 	// MaxContainers is how many containers the machine can hold, including warm containers. Zero means no limit.
 	MaxContainers int
@@ -143,9 +145,9 @@ type Adoption struct {
 	Spec      task.Spec
 	// Deadline returns the time at which the attempt's lease currently ends, on the clock CLOCK_BOOTTIME.
 	Deadline func() time.Duration
-	// Output receives the rest of the program's standard output and standard error.
+	// Output receives the program's standard output and standard error, starting at the offsets below.
 	//
-	// If a disk was full, the bytes at the beginning of that output may be lost. The later bytes are still delivered. A
+	// If a disk was full, the first bytes after those offsets may be lost. The later bytes are still delivered. A
 	// writer that implements Skipper is told how many bytes are missing.
 	Output Sink
 	// Stdout and Stderr are the byte offsets at which the two streams resume. An earlier agent process has already
@@ -164,9 +166,12 @@ type Image struct {
 	// Digest is the manifest digest from the registry. It equals ID for a local image, which is one that the engine
 	// already had under the requested tag.
 	Digest string
-	// Offline means that the node uses its cached copy of the image, because the image's source (such as a registry)
-	// does not respond. Earlier attempts may have failed on other nodes because of that outage. Offline keeps the
-	// leader from blaming those nodes. It is always false for a task's first attempt.
+	// Offline is true if the node uses its cached copy of the image while the registry or object store that the image
+	// comes from is unreachable. It is always false for a task's first attempt.
+	//
+	// The leader needs to know this. Normally, if a task fails to start on one node and then starts on another, the
+	// leader concludes that the first node is faulty. Offline tells the leader that the outage may have caused that
+	// failure.
 	Offline bool
 }
 
@@ -179,18 +184,19 @@ type UnreadableImage struct {
 // Error implements error.
 func (e *UnreadableImage) Error() string { return e.Err.Error() }
 
-// Sink receives the program's output. A Write blocks only while a client that follows the output live has fallen
-// behind, and only for a limited time. If a writer runs out of storage, it drops the bytes and counts them instead of
-// failing. Each writer is used by one goroutine.
+// Sink receives the program's output. A Write blocks only if a client is streaming the output and has fallen behind,
+// and then only for a limited time. If a writer runs out of storage, it does not fail, but drops the bytes and counts
+// them. Each writer is used by one goroutine.
 //
-// The runtime must keep its own copy of a short stream, so that a restarted agent can read the stream again:
+// Output must survive a restart of the agent. For each of the two streams, the length decides who ensures that:
 //
-//   - While a stream has at most task.HeadBytes bytes, the Sink may hold it only in memory. The runtime keeps its copy
-//     until Container.Kill or Container.Remove.
-//   - Once a stream is longer, the bytes of all completed Writes are on disk, unless the disk has refused them. The
-//     runtime need not keep those bytes.
+//   - Up to 8 KiB (task.HeadBytes), the Sink may hold the stream only in memory. The container runtime must
+//     therefore keep its own copy until Container.Kill or Container.Remove.
+//   - Once the stream is longer, the bytes of all completed Writes are on disk, unless the disk has refused
+//     them. The runtime need not keep those bytes.
 //
-// After Adopt, the runtime may drop the bytes before the offsets Adoption.Stdout and Adoption.Stderr.
+// When a restarted agent takes over a container, it tells the runtime at which offsets the streams resume
+// (Adoption.Stdout and Adoption.Stderr). The runtime may drop the bytes before those offsets.
 type Sink struct{ Stdout, Stderr io.Writer }
 
 // Skipper is an optional interface for the writers of a Sink. The runtime calls Skip to report that the given number of
@@ -216,22 +222,23 @@ type Container interface {
 	// no process is left and none will start: a container that was not started yet can't
 	// be started any more.
 	Kill(ctx context.Context) error
-	// Renew extends the attempt's lease until end, which is a time on the clock CLOCK_BOOTTIME.
+	// Renew extends the attempt's lease. Its argument is the new expiry time, on the clock CLOCK_BOOTTIME.
 	//
-	// Two other processes enforce the lease, even if the agent is down. Both learn the new end within a second.
+	// Two other processes enforce the lease, even if the agent is down. Both learn the new expiry time within a second.
 	//
-	//   - ecs-init ends the program at the time end - task.FenceAhead.
-	//   - The fence kills the whole container at the time end - task.OuterFenceAhead.
+	//   - ecs-init ends the program 2 s before the lease expires (task.FenceAhead).
+	//   - The fence kills the whole container 1 s before the lease expires (task.OuterFenceAhead).
 	//
-	// Renew never blocks, and may be called during Start. It ignores an end that is not later than the current end.
+	// Renew never blocks, and may be called during Start. It does nothing unless the new time is later than the current
+	// expiry time.
 	Renew(end time.Duration)
 	// Input writes p to the program's standard input, and then closes the input if eof is set. Input blocks while the
 	// program does not read. It returns ErrNoInput if the task did not ask for an open standard input.
 	Input(ctx context.Context, p []byte, eof bool) error
 	// Resize sets the terminal's size. It does nothing without a terminal.
 	Resize(ctx context.Context, rows, cols uint16) error
-	// Stop sends the program its stop signal. The task's spec chooses the signal, or else the image does. The default
-	// is SIGTERM.
+	// Stop sends the program its stop signal. That is the signal in the task's spec. If the spec has none, it is the
+	// image's STOPSIGNAL, or SIGTERM if the image has none either.
 	Stop(ctx context.Context) error
 	// Signal sends the program a signal.
 	Signal(ctx context.Context, signal syscall.Signal) error
@@ -273,19 +280,19 @@ type Layered interface {
 	ImageDirs(ctx context.Context) []string
 }
 
-// Tunneler is implemented by containers in which further commands can be run. A runtime's containers implement it if
-// Engine.Exec is true.
+// Tunneler is implemented by containers that can run commands besides the task's program, like `docker exec`. All
+// containers of a runtime implement it if the runtime reports Engine.Exec as true.
 type Tunneler interface {
 	// Tunnel opens a stream for one call to ecs-helper, the process that runs further commands inside the container
 	// (see package sandbox). Tunnel is called after Start has returned nil, or after Adopt.
 	//
-	// If the helper is not connected to the agent, Tunnel waits for it until the program or ctx ends. After Adopt,
-	// Tunnel waits only a few seconds, because the helper may be dead: if an earlier release has started the container,
-	// the program can outlive the helper. This time limit does not apply to a sandbox (Spec.Idle), which always ends
-	// when its helper does.
+	// If the helper is not connected to the agent, Tunnel waits for it. The wait stops when the program exits or ctx
+	// ends. After Adopt, the wait is also limited to 5 seconds. The container may then come from an earlier ECS
+	// release, in which the program can keep running after the helper has died. A sandbox (Spec.Idle) has no such
+	// limit, because it always ends when its helper does.
 	//
 	// Closing the stream interrupts its pending reads and writes. If Tunnel fails, it returns ErrNoHelper, ErrEnded,
-	// ErrTooManyCalls, ErrPaused or the error of a broken connection.
+	// ErrTooManyCalls, ErrPaused, ctx's error or the error of a broken connection.
 	Tunnel(ctx context.Context) (io.ReadWriteCloser, error)
 }
 
@@ -300,15 +307,17 @@ var (
 // Local is implemented by containers whose processes run on this machine.
 type Local interface{ Tenant() Tenant }
 
-// Tenant lets the agent restrain a container when the node runs short of memory or processes. Package pressure uses it.
-// A Tenant may be used after Start has returned nil, or after Adopt.
+// Tenant lets the agent limit or kill a container's processes when the node is low on memory or has too many processes.
+// It is used by the package agent/pressure. A Tenant may be used once Container.Start has succeeded, or once a
+// restarted agent has taken the container over with Adopt.
 type Tenant interface {
 	Tunneler
 	// Cgroup returns the container's cgroup directory, which can be passed to the functions of package cgroup. It
 	// returns "" if the directory is unknown.
 	Cgroup() string
-	// Warn stores the reason why processes of the container are about to be killed. why is a sentence for the task's
-	// owner. It appears in Exit.Shortage, and in the results of the commands that are running in the container.
+	// Warn records that processes of the container are about to be killed. Its argument is a sentence that explains the
+	// reason to the task's owner. The sentence appears in Exit.Shortage, and in the results of the commands that are
+	// running in the container.
 	Warn(why string) error
 	// WasWarned reports whether this process or an earlier agent process has called Warn.
 	WasWarned() bool
@@ -365,7 +374,8 @@ type Exit struct {
 	StartedAt time.Time
 	// Run is how long the program ran.
 	Run time.Duration
-	// Output is how long it took, after the program had ended, to receive the rest of its output.
+	// WriteBase writes all files of the container's image as one layer, without the container's changes. It fails if
+	// the engine does not store those changes separately from the image. Origin.Included is true in that case.
 	Output time.Duration
 }
 
@@ -375,7 +385,9 @@ type Failure struct {
 	Reason  string // Reason explains the failure to the caller in one sentence.
 	Err     error  // Err is the error from the engine or the registry, or nil.
 	Cause   Cause
-	// Blame is set if the image's source is at fault rather than the node. It is task.BlameSource or task.BlameAddress.
+	// Blame is set if the failure seems to lie with a registry or the object store rather than with this node. It is
+	// task.BlameSource if that service is failing, throttling or unreachable. It is task.BlameAddress if the image's
+	// host has a private IP address at which this node has never seen a registry respond.
 	Blame task.Blame
 }
 

@@ -22,15 +22,18 @@ type Saver interface {
 	// WriteLayer merges consecutive layers of the container's image and writes them as one layer. It returns the disk
 	// space that this layer takes once it is unpacked.
 	//
-	// The slice layers must be a prefix of Origin.Layers, and its last count elements are merged. For example, with the
-	// layers [a, b, c] and a count of 2, the result replaces b and c.
+	// The parameter layers must be a prefix of Origin.Layers. The parameter count says how many layers at the end of
+	// that prefix are merged. For example, if the prefix is [a, b, c] and count is 2, the new layer replaces b and c.
 	//
 	// The error wraps ErrCannotSave if the files depend on another layer in a way that a tar cannot express. The caller
 	// can then use WriteBase instead.
 	WriteLayer(ctx context.Context, layers []Layer, count int, to io.Writer) (LayerSize, error)
-	// Unchanged reports whether a save can be skipped because the container's files are known to match q.Saved. If
-	// q.Saved is empty, the files must match the container's image instead. Even if the files match, Unchanged returns
-	// false when merging the saved layers would free much space. It does not pause the container.
+	// Unchanged reports whether a save can be skipped because the container's files are known to match the earlier save
+	// in q.Saved. If q.Saved is empty, the files must match the container's image instead. Unchanged does not pause the
+	// container.
+	//
+	// Even if the files match, Unchanged returns false if a new save would free much space by merging the saved layers.
+	// For example, the older layers may still hold large files that were deleted later.
 	Unchanged(ctx context.Context, q SaveRequest) bool
 	// WriteChanges writes the container's changed files as one layer, which shows them as they were at one moment. The
 	// new layer goes on top of the layers from earlier saves that WriteChanges decides to keep. If the kept layers
@@ -41,8 +44,9 @@ type Saver interface {
 	WriteChanges(ctx context.Context, to io.Writer, q SaveRequest) (Changes, error)
 	// Suspend saves the container's files and then ends the container. It takes these steps:
 	//  1. Pause the container's processes, and write the changes as WriteChanges does.
-	//  2. Call confirm while the processes are still paused.
-	//  3. If confirm returns nil and the processes have stayed paused, call ending, which must not use the container.
+	//  2. Call confirm(), which should return nil once the changes are safely stored. The processes stay paused.
+	//  3. If confirm() returns nil and the processes have been paused throughout, call ending() to announce that
+	//     the container will be killed. That callback must not use the container.
 	//
 	// After step 3, Suspend returns nil, and the processes are killed without running again. If Suspend returns an
 	// error, the processes resume.
@@ -64,16 +68,18 @@ type SaveRequest struct {
 	Saved []string
 	// MaxGrowth is the number of bytes by which the unpacked image may grow, compared with the image in Saved.
 	MaxGrowth int64
-	// Quota limits the merging of layers. The save merges earlier layers into the new layer only as long as the new
-	// layer stays within Quota bytes. Zero means no limit. The save ignores Quota if the image would otherwise grow
-	// beyond MaxGrowth or have too many layers.
+	// Quota limits the size in bytes that the new layer may reach by merging. To merge is to copy the files of earlier
+	// layers into the new layer, which then replaces those layers. Zero means no limit. The save ignores Quota if the
+	// image would otherwise grow by more than MaxGrowth or have too many layers.
 	Quota int64
-	// Spool holds copies of the changed files, so that the container can run while the layer is written. It may be nil.
+	// Spool is a temporary file for copies of the changed files. The new layer is written from these copies, so the
+	// container can keep running meanwhile. If Spool is nil, the container stays frozen until the layer has been
+	// written.
 	Spool Spool
 }
 
-// Spool is a temporary file to which a save copies the changed files. It must be empty at first. Write fails if the
-// disk is full, and the save then makes no further call of Write.
+// Spool is a temporary file that holds copies of a container's changed files while the container is being saved. It
+// must be empty at first. Write fails if the disk is full, and is not called again after that.
 type Spool interface {
 	io.Writer
 	io.ReaderAt
@@ -84,8 +90,9 @@ type Changes struct {
 	// Layers lists the digests of all layers on top of the container's image. The layers that were kept from earlier
 	// saves come first. The new layer comes last, if the save has written one.
 	Layers []string
-	// Freeze is a positive number that tells which of two saves of a container has the newer files. The save that
-	// paused the container later has the higher number, even if the agent has restarted in between.
+	// Freeze is a positive number that says when this save last froze (paused) the container. Of two saves of one
+	// container, the one with the higher number has the newer files. That holds even if the agent has restarted between
+	// them.
 	Freeze int64
 }
 
@@ -96,8 +103,8 @@ type Origin struct {
 	ID       string
 	Platform string // Platform has the form "linux/amd64".
 	Config   []byte // Config is the field "config" of the image's OCI configuration, as JSON.
-	// Included is true if WriteChanges writes the image's files too. That is necessary if the engine does not store the
-	// container's changes separately from the image.
+	// Included is true if a save (WriteChanges) includes the image's files as well as the container's changes. That is
+	// necessary if the engine does not store the changes separately from the image.
 	Included bool
 	// Layers lists the image's layers, the lowest first. It is nil if the agent cannot read each layer separately.
 	Layers []Layer
@@ -113,7 +120,8 @@ type Layer struct {
 	Dir     string `json:"dir"`
 }
 
-// A Saver wraps these errors. The task's owner sees the error's text, followed by the details.
+// These errors say why a container's files could not be saved as an image. The methods of Saver wrap them to add
+// details. The task's owner sees the error's text, followed by those details.
 var (
 	ErrCannotSave = errors.New("the task's files cannot be saved")
 	ErrTooLarge   = errors.New("the task's files are too large for an image")

@@ -23,8 +23,9 @@ func (s *Server) Describe(ctx context.Context, q *ecsv1.SaveRequest) (base *ecsv
 	return base, err
 }
 
-// baseOf describes a container's image to a control node. The description lists the image's layers only if the control
-// node accepts zstd, because Server.Layer always compresses a layer with zstd.
+// baseOf describes a container's image to a control node. The control node may then request any layer that the
+// description lists. This agent always sends a single layer compressed with zstd, so the description lists no layers
+// unless the control node accepts zstd.
 func baseOf(q *ecsv1.SaveRequest, origin runtime.Origin) *ecsv1.SavedBase {
 	base := &ecsv1.SavedBase{Id: origin.ID, Platform: origin.Platform, Config: origin.Config, Included: origin.Included}
 	if q.GetZstd() {

@@ -25,8 +25,8 @@ func (s *Server) Layer(q *ecsv1.SaveRequest, stream grpc.ServerStreamingServer[e
 			return err
 		}
 		from, to := int(q.GetFromLayer()), int(q.GetToLayer())
-		// The control node asks for layers that this node has listed earlier. If this node has since found the image to
-		// be damaged, origin.Layers is now empty.
+		// The requested range can be invalid even though the control node took it from this node's own list of layers.
+		// If this node has found the image to be damaged since it sent that list, origin.Layers is now empty.
 		if from >= to || to > len(origin.Layers) {
 			return fmt.Errorf("%w: its node cannot send a layer of its image: try again", runtime.ErrSaveLater)
 		}

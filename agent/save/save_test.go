@@ -29,8 +29,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// fakeSaver implements both Attempts and runtime.Saver. It is a function that writes the bytes that a real Saver would
-// read from a container. The fake uses a task's ID as the name of the task's owner.
+// fakeSaver is a function that stands in for a container that is being saved. Whatever the function writes becomes the
+// saved data. fakeSaver implements both Attempts and runtime.Saver, and reports a task's ID as the name of the task's
+// owner.
 type fakeSaver func(context.Context, io.Writer) error
 
 func (f fakeSaver) Saver(_ context.Context, id task.AttemptID) (runtime.Saver, string, error) {
@@ -81,8 +82,8 @@ func noise() []byte {
 	return content
 }
 
-// diskWithSpare returns a disk manager with a fake disk. The function spare says how many bytes a save's temporary file
-// may take. The disk has another 2 GiB free, which the manager keeps for tasks.
+// diskWithSpare returns a disk manager with a fake disk. The disk's free space is 2 GiB plus spare() bytes. The manager
+// keeps the 2 GiB for tasks, so a save's temporary file may take only spare() bytes.
 func diskWithSpare(t *testing.T, spare func() int64) *disk.Manager {
 	return disktest.Start(t, func() int64 { return 2<<30 + spare() })
 }

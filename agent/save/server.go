@@ -23,15 +23,15 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// maxConcurrentCalls limits how many calls may send containers' files at once. The calls for changed files and the
-// calls for a container's image each have their own limit of this size. One owner gets at most half of each limit, and
-// the owner's further calls wait.
+// maxConcurrentCalls limits how many gRPC calls may send containers' files at once. The limit applies separately to two
+// kinds of call: those that send the files that a container has changed, and those that send the image from which it
+// was started. One owner gets at most half of each limit, and the owner's further calls wait.
 const maxConcurrentCalls = 8
 
 // Attempts finds the attempts that run on this node.
 type Attempts interface {
-	// Saver returns access to the files of an attempt, and the task's owner. It returns server.ErrNoAttempt if the
-	// attempt is not on this node.
+	// Saver returns an object that saves an attempt's files. It also returns the name of the task's owner. The error is
+	// server.ErrNoAttempt if the attempt is not on this node.
 	Saver(ctx context.Context, id task.AttemptID) (files runtime.Saver, owner string, err error)
 	// Use returns the meter that tracks when an attempt was last used, or server.ErrNoAttempt.
 	Use(ctx context.Context, id task.AttemptID) (*use.Meter, error)
@@ -132,8 +132,9 @@ func (s *Server) suspend(ctx context.Context, q *ecsv1.SaveRequest,
 	})
 }
 
-// sendChanges first sends a description of the image from which the container was started. It then runs the callback,
-// which must write the container's changes to the layerSender and call layerSender.finish.
+// sendChanges sends a description of the container's original image, followed by the container's changes. The changes
+// come from the last argument, a callback that must write them to the given layerSender and then call its finish
+// method.
 func sendChanges(ctx context.Context, q *ecsv1.SaveRequest, files runtime.Saver,
 	send func(*ecsv1.SavedPiece) error, write func(*layerSender) error) error {
 	origin, err := files.Origin(ctx)

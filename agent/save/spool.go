@@ -12,14 +12,15 @@ import (
 
 var errDiskNeeded = fmt.Errorf("%w: the disk of its node became nearly full: try again", runtime.ErrSaveLater)
 
-// saveFunc saves the files of a sandbox. It first copies them to the spool, a temporary file, unless the spool is nil.
+// saveFunc saves the files of a sandbox as an image layer. The runtime.Spool is a temporary file to which the files are
+// copied first, so that the sandbox can run while the layer is written. If the Spool is nil, no copy is made.
 type saveFunc func(context.Context, runtime.Spool) error
 
-// withSpool creates a temporary file in dir and passes it to save. If the disk has no space for the file, withSpool
-// passes nil.
+// withSpool creates a temporary file in dir, and calls save() with that file. If the file can't be created or the disk
+// has no space for it, save() is called with nil instead.
 //
-// If the disk runs low while save runs, the file is deleted at once and withSpool fails. Keeping the file could force
-// the agent to kill a running task to free space.
+// If the disk runs low during the call, withSpool deletes the file at once and cancels the call's context, which makes
+// the save fail. Keeping the file could force the agent to kill a running task to free space.
 func withSpool(ctx context.Context, dir string, space *disk.Manager, save saveFunc) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -76,9 +77,9 @@ func (s *spool) Write(p []byte) (int, error) {
 	}
 	s.used += int64(len(p))
 	if s.used > s.reserved {
-		// Reserve space for the whole file, including the bytes that are already written. The reservation thus fails
-		// unless the remaining free space is at least as large as the file. For example, if 10 GB were free before the
-		// save, the file can grow to at most 5 GB.
+		// Reserve the size of the whole file, although the bytes already written need no more space. This makes the
+		// write fail once the file would be larger than the remaining free space. For example, if 10 GB were free
+		// before the save, the file can grow to at most 5 GB.
 		size := s.used + disk.NextPiece(s.used)
 		if s.reservation.Resize(s.ctx, disk.Amount{Bytes: size}) != nil {
 			return 0, errDiskNeeded

@@ -25,8 +25,9 @@ import (
 // ErrNoAttempt is returned by the methods of Attempts if the attempt's program is not running on this node.
 var ErrNoAttempt = errors.New("no program of this attempt runs on this node")
 
-// Attempts gives access to running programs. Its methods can fail with ErrNoAttempt, with the error of ctx, or with any
-// other error. They fail with runtime.ErrNoInput if the program's standard input is closed or was never open.
+// Attempts gives access to running programs. Its methods return ErrNoAttempt if the program is not running on this
+// node. Input returns runtime.ErrNoInput if the program's standard input is closed or was never open. Other errors are
+// possible too, including the error of ctx.
 type Attempts interface {
 	// Input writes p to a program's standard input, and closes the input if eof is set. The call blocks while the
 	// program does not read. Input accepts either all of p or, if it fails, none of p, so the caller can retry.
@@ -57,8 +58,8 @@ const (
 	maxPieceBytes = 32 << 10
 	// maxUnackedPieces is how many pieces a client may send without waiting for an acknowledgement.
 	maxUnackedPieces = 8
-	// maxWriters limits how many clients' progress the server remembers. Only those clients can resume their input
-	// after a reconnect.
+	// maxWriters limits how many clients can resume their input after a reconnect. For each of the most recent clients,
+	// the server remembers how many bytes of input the program has received.
 	maxWriters         = 1024
 	maxWriterNameBytes = 64
 )

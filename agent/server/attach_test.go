@@ -27,8 +27,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// program simulates a running program and records its input. A test can set the field unblock to make the program stop
-// reading.
+// program simulates a running program and records its input. To simulate a program that does not read its input, a test
+// sets p.unblock to a channel. Reading resumes when the test closes that channel.
 type program struct {
 	tunnel  io.ReadWriteCloser
 	mu      sync.Mutex

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// cpuInterval is the time over which CPU use is measured, as in `docker stats`. The kernel enforces a CPU limit in
-	// much shorter periods, so its throttling averages out over this time.
+	// cpuInterval is the time over which CPU use is measured, as in `docker stats`. The kernel enforces a CPU limit by
+	// pausing a container for fractions of a second. The interval is long enough to average out those pauses.
 	cpuInterval = time.Second
 	// statsTimeout is how long takeSamples may wait for the container engine, for all containers together.
 	statsTimeout = time.Second
@@ -41,7 +41,8 @@ type Containers struct {
 	running func() (map[task.AttemptID]Program, error)
 }
 
-// NewContainers returns a server that lists containers. The server calls running to get the running programs.
+// NewContainers returns a server that lists containers. Its argument is a function that returns the programs that are
+// currently running.
 func NewContainers(running func() (map[task.AttemptID]Program, error)) *Containers {
 	return &Containers{running: running}
 }

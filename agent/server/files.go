@@ -66,8 +66,9 @@ func (s *AttachServer) FilesUnavailable(
 	if others == 0 {
 		begin := func() error { return nil }
 		next := func(context.Context) ([]byte, error) { return nil, files.ErrStoreFails }
-		// End the attempt by starting a transfer of files whose first read fails. The error is ignored here, because
-		// the leader learns of the failure from the attempt's result.
+		// The attempt is waiting for its input files. To make it fail, pretend to send the files, and return an error
+		// from the first read. The error of SendFiles is ignored, because the leader learns of the failure from the
+		// attempt's result.
 		_ = s.attempts.SendFiles(ctx, id, begin, next)
 	}
 	return &ecsv1.FilesUnavailableAnswer{}, nil

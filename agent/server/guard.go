@@ -16,13 +16,14 @@ import (
 // copies when this node leaves the cluster.
 type Grants interface {
 	// MayRead returns nil if the leader has told the given node to copy the attempt's stdout and stderr from this node.
-	// MayRead may wait a short time for the leader's message to arrive, but returns when ctx ends.
+	// Otherwise it returns an error. The other node's request can arrive before the leader's message about it, so
+	// MayRead may wait briefly for that message. It stops waiting when ctx ends.
 	MayRead(ctx context.Context, node string, tok task.AttemptID) error
 }
 
-// Guard decides who may make which requests to an agent's gRPC server. Control nodes may make all requests. Other
-// agents may make none, unless this node is leaving the cluster. The leader then assigns this node's task output to
-// other agents, and each of them may read the output that was assigned to it.
+// Guard authorizes the requests to an agent's gRPC server. Control nodes may make any request. Requests from other
+// agents are refused, with one exception: when this node leaves the cluster, the leader tells other agents to copy the
+// stdout and stderr of its attempts. Each of those agents may read only the output that it was told to copy.
 type Guard struct {
 	// Peer returns the identity in the caller's certificate.
 	Peer   func(context.Context) (pki.Identity, error)

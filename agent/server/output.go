@@ -40,11 +40,11 @@ type Server struct {
 // every client may read.
 func New(s *spool.Spool, guard *Guard) *Server { return &Server{spool: s, guard: guard} }
 
-// Read sends one output stream of a finished or running attempt, in chunks of at most 32 KiB. It returns at once when
-// the client disconnects. The request has two options for a running attempt:
-//   - With Follow, Read continues until the output stream ends.
-//   - With Attached, Read also sends the output that exceeds the node's storage limit for the attempt, as the program
-//     writes it.
+// Read sends the stdout or stderr of a finished or running attempt, in chunks of at most 32 KiB. It returns at once
+// when the client disconnects. The request has two options for a running attempt:
+//   - With Follow, Read waits for more output until the stream ends.
+//   - With Attached, Read also passes on live output that the node does not keep, because the attempt has
+//     exceeded its output limit.
 func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
 	tok := task.AttemptID{
 		Task:    task.ID(q.GetToken().GetTask()),

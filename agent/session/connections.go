@@ -10,12 +10,13 @@ import (
 	"google.golang.org/grpc/connectivity"
 )
 
-// connectTimeout is how long an attempt to connect may take before a new attempt replaces it. TCP retransmits at ever
-// longer intervals, so an old attempt is slow to notice that a node is reachable again.
+// connectTimeout is how long a connection to a control node may stay in the state "connecting" before it is replaced by
+// a new one. TCP retransmits at ever longer intervals, so the old connection would be slow to notice that the node is
+// reachable again.
 const connectTimeout = 5 * time.Second
 
-// connections has a connection to each control node, so that a session with a new leader needs no
-// handshake. It must not be used concurrently.
+// connections keeps a gRPC connection open to every control node. When the leader changes, the agent can therefore
+// start a new session without waiting for a handshake. The type is not safe for concurrent use.
 type connections struct {
 	dial func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	to   map[string]*connection
@@ -30,8 +31,9 @@ func newConnections(dial func(context.Context, string) (*grpc.ClientConn, error)
 	return &connections{dial: dial, to: map[string]*connection{}}
 }
 
-// keep connects to the control nodes in addrs, and closes all other connections. It does not redial a connection that
-// has failed. keep runs before every session, so it would otherwise dial a dead node each time.
+// keep opens a connection to each control node in addrs, and closes the connections to all other nodes. It leaves a
+// failed connection as it is. Replacing that connection would dial a dead node too often, because this method runs
+// before every session with a control node.
 func (cs *connections) keep(ctx context.Context, addrs []string) {
 	for addr := range cs.to {
 		if !slices.Contains(addrs, addr) {

@@ -14,30 +14,36 @@ import (
 )
 
 const (
-	// These two timeouts say how long the agent waits for the leader before it asks the other control nodes who leads.
-	// silence applies to heartbeats, and helloSilence to the Hello, the first message of a session.
+	// If the leader does not respond in time, the agent asks the other control nodes who leads. The first timeout is
+	// for responses to heartbeats. The second is for the response to the Hello, the first message of a session.
 	silence      = 2 * time.Second
 	helloSilence = 1500 * time.Millisecond
-	// askEvery is the longest pause before the agent asks again who leads. The pause is doubled if the last answer
-	// named the silent node as the leader. askTimeout limits the wait for each answer.
+	// While the leader is not responding, the agent repeatedly asks the other control nodes who leads. It pauses
+	// between two questions for a random time of up to askEvery. The pause is twice as long if the last response said
+	// that the leader has not changed. askTimeout limits the wait for each response.
 	askEvery   = 500 * time.Millisecond
 	askTimeout = time.Second
-	// stuckAfter is how long the agent keeps its connection to a silent leader while the other control nodes confirm
-	// that leader. If they hear from the leader and the agent does not, the agent's connection is at fault, for example
-	// because of a proxy. A new connection can still renew the lease in time.
+	// stuckAfter is how long the agent keeps its connection to a silent leader while the other control nodes say that
+	// this node still leads. It counts from when the agent begins to ask them. If they hear from the leader and the
+	// agent does not, the agent's connection is at fault, for example because of a proxy. The agent then reconnects,
+	// early enough to renew its lease.
 	stuckAfter = 2500 * time.Millisecond
-	// reconnectEvery is the longest time until the agent connects to a control node that has joined or restarted.
+	// reconnectEvery is the longest interval at which the agent updates its connections to the control nodes. Each
+	// update connects to the control nodes that have joined or restarted. The actual interval is random, from 30 to 60
+	// s.
 	reconnectEvery = time.Minute
 )
 
-// lookout watches the control node with which the agent has a session. If that node stops answering, lookout asks the
-// other control nodes whether there is a new leader. It keeps connections to them open, both for these questions and
-// for the next session.
+// lookout watches the control node with which the agent has a session. If that node stops responding, lookout asks the
+// other control nodes whether there is a new leader. It keeps connections to the other control nodes open, both for
+// these requests and for the next session.
 //
-// Silence alone is no reason to end a session. The leader may only be overloaded, and its late answers still renew the
-// lease. If thousands of agents gave up and connected again, they would throw those answers away and add their
-// handshakes to the load. lookout need not detect a connection that no longer carries packets, because the kernel
-// closes it (see rpc.DialOptions).
+// The agent does not end a session merely because the leader is silent. The leader may only be overloaded, and even a
+// late response to a heartbeat renews the agent's lease. If thousands of agents reconnected, they would lose those
+// responses, and their handshakes would add to the leader's load.
+//
+// Detecting a broken network is left to the kernel, which closes a connection if sent data stays unacknowledged
+// (TCP_USER_TIMEOUT, see rpc.DialOptions).
 type lookout struct {
 	addr  string // addr is the address of the watched control node.
 	cfg   *Config
@@ -69,7 +75,11 @@ func (l *lookout) expectAnswer() {
 	l.quiet.Reset(silence)
 }
 
-// run returns why the session should end: a *leaderChangedError, errStuck, or the error of ctx.
+// run watches the session's control node, and blocks until the session should end. It returns the reason:
+//
+//   - a *leaderChangedError if the control node has stopped responding and another one is now the leader
+//   - errStuck if the control node has stopped responding, although the others say that it is still the leader
+//   - ctx.Err() if ctx has ended
 func (l *lookout) run(ctx context.Context) error {
 	reconnect := time.NewTicker(reconnectEvery/2 + rand.N(reconnectEvery/2))
 	defer reconnect.Stop()
@@ -87,8 +97,11 @@ func (l *lookout) run(ctx context.Context) error {
 	}
 }
 
-// search asks the other control nodes, one after another, who the leader is. It returns nil if the watched control node
-// answers in the meantime. Otherwise it returns why the session should end.
+// search is called when the session's control node (l.addr) is late with a response. It asks the other control nodes,
+// one after another, who the leader is. It returns nil if the late node responds in the meantime.
+//
+// An error means that the session should end. Either another node is now the leader (*leaderChangedError), or the late
+// node is still the leader but the connection to it seems stuck (errStuck), or ctx has ended.
 func (l *lookout) search(ctx context.Context) error {
 	l.heard.Store(false)
 	l.cfg.Log.Warn("the response from a control node is late: it may be overloaded, or lost", "control", l.addr)

@@ -120,7 +120,7 @@ type Session struct {
 	targets targets
 	// highestTerm is the highest Raft term that this node has seen.
 	highestTerm uint64
-	epoch       uint64 // epoch is the number of this node's latest registration, even if that registration has expired.
+	epoch       uint64 // epoch numbers this node's latest registration with a leader, even an expired one.
 	leader      string // leader is the address of the control node with which this node last had a session.
 }
 
@@ -234,9 +234,9 @@ func (s *Session) handleFailure(addr string, err error) {
 // runSession runs one session with a control node, and returns the reason why the session ended.
 func (s *Session) runSession(ctx context.Context, addr string) error {
 	epoch, leaseLapsed := s.cfg.Lease.Begin()
-	// epoch is the number of the registration to resume, or 0 if the node must register anew. Before a new
-	// registration, wait until the attempts that the agent is killing have ended. They are missing from the list that
-	// is sent to the leader, and the leader assumes that unlisted attempts have ended.
+	// epoch identifies the node's current registration with the leader. If it is 0, the node must register anew, and
+	// Unsettled first waits until the attempts that the agent is killing have ended. The list that is sent to the
+	// leader omits those attempts, and the leader assumes that every unlisted attempt has ended.
 	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
 	if err != nil {
 		return err

@@ -45,8 +45,8 @@ type leaderStream struct {
 	awaitTurn   func(context.Context, task.AttemptID) error
 	client      rpc.SessionsClient
 	stream      rpc.Sessions_SessionClient
-	// epoch is the number of the node's latest registration with the leader. It is updated from the leader's first
-	// response.
+	// epoch is the number of the node's latest registration with the leader. It is carried over from the previous
+	// stream, and updated when the leader responds to the agent's first message on this stream.
 	epoch uint64
 	// term is the highest Raft term that the agent has seen. It is updated from the leader's first response.
 	term       uint64
@@ -81,7 +81,8 @@ func (l *leaderStream) open(ctx context.Context, conn *grpc.ClientConn, epoch ui
 		hello.Replaces = new(l.epoch)
 	}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
-		// io.EOF is not reported here. It only means that the stream has ended, and Recv below returns the reason.
+		// An io.EOF from Send does not get here. It would only say that the stream has ended, so in that case the code
+		// goes on to Recv, which returns the reason.
 		return fmt.Errorf("say hello: %w", err)
 	}
 	m, err := stream.Recv()
@@ -107,9 +108,9 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, helloEpoch uint64, sent 
 	}
 	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
 	l.images = imageReport{asChanges: w.GetImageChanges()}
-	// Write the lease to disk only if the node has a new registration, or if the leader has listed attempts that no
-	// longer belong to this node. The write blocks if the disk hangs. An agent with a hung disk must still be able to
-	// open a session, so that it can hand its tasks back to the leader.
+	// Avoid writing the lease to disk, because the write blocks if the disk hangs. An agent with a hung disk must still
+	// be able to open a session, so that it can hand its tasks back to the leader. Write only if the leader has
+	// registered the node anew (the epoch has changed), or has listed attempts that no longer belong to this node.
 	if l.epoch != helloEpoch || len(forget) > 0 {
 		l.cfg.Lease.Save()
 	}
@@ -161,7 +162,8 @@ func (l *leaderStream) serve(ctx context.Context) error {
 	return err
 }
 
-// receive reads the leader's messages from the stream and sends them to the channel in, until an error occurs.
+// receive reads the leader's messages from the stream and forwards them to the given channel. It runs until an error
+// occurs.
 func (l *leaderStream) receive(ctx context.Context, in chan<- *ecsv1.ControlMessage) error {
 	for {
 		m, err := l.stream.Recv()
@@ -339,8 +341,8 @@ func (l *leaderStream) send(ctx context.Context) error {
 
 // sentVersions records what this session's heartbeats have already reported, so that unchanged data is not sent again.
 type sentVersions struct {
-	// warm is the version of the warm container counts that were last sent, as returned by Warm.Hints. It is 0 if no
-	// counts have been sent.
+	// warm tells which counts of warm containers were last sent to the leader. It holds the version number that
+	// Warm.Hints returned with those counts, or 0 if none have been sent.
 	warm uint64
 }
 
@@ -393,7 +395,8 @@ func (b *heartbeats) next(now time.Duration) uint64 {
 	return b.last
 }
 
-// answered returns when the heartbeat with that number was sent. It forgets that heartbeat and all earlier heartbeats.
+// answered returns the send time of the heartbeat with the given number. It forgets that heartbeat and all earlier
+// ones.
 func (b *heartbeats) answered(number uint64) (sent time.Duration, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,17 +11,16 @@ import (
 	"ecs/internal/task"
 )
 
-// noFallbackTimeout is how long the upload of a large tar waits while the object store accepts no data. Normally a
-// failed upload falls back to the node's own disk. This long timeout applies only if the tar is too large for that
-// fallback. The files stay in the container during the wait.
+// noFallbackTimeout is how long an upload of output files waits for an object store that accepts no data, if the files
+// are too large to keep on the node's own disk. Smaller uploads don't need such a long timeout, because they can fall
+// back to that disk. The files stay in the container during the wait.
 const noFallbackTimeout = 10 * time.Minute
 
-// manyFilesSlots limits the concurrent uploads of more than task.MaxOutputsEntries files. These uploads need much
-// memory: the names of a million files take 40 MB.
+// manyFilesSlots limits how many uploads of more than 65,536 files (task.MaxOutputsEntries) run at once. These uploads
+// need much memory: the names of a million files take 40 MB.
 //
-// Each of these uploads takes one slot of a shares.Pool. With 4 slots, one owner can run two uploads, and all owners
-// together three. The reason is the pool's rule: after an owner has taken a slot, the pool must still have at least as
-// many free slots as that owner holds.
+// Each of these uploads takes one slot of a shares.Pool. The pool lets an owner hold only as many slots as it leaves
+// free. So 4 slots allow two uploads for one owner, and three for all owners together.
 const manyFilesSlots = 4
 
 // Files is the request to upload the files of a container whose program has ended.
@@ -31,17 +30,19 @@ type Files struct {
 	Bytes int64 // Bytes is the maximum size of the tar in which the files are uploaded.
 	// ReadTimeout is how long the upload waits for more data from the container before it is cancelled.
 	ReadTimeout time.Duration
-	// FallbackBytes is how many bytes the node could keep on its own disk as a fallback if the upload fails. A larger
-	// tar has no fallback, so its upload waits up to noFallbackTimeout for the object store to recover.
+	// FallbackBytes is the size of the largest tar that the node could keep on its own disk if the upload fails. A tar
+	// above this size can go only to the object store, so its upload waits up to 10 minutes (noFallbackTimeout) for the
+	// store to recover.
 	FallbackBytes int64
 }
 
 // Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
 // collect.Outputs.
 //
-// After an error, final is true if the caller should not retry. There are two such cases:
-//   - The object store is unusable.
-//   - The tar is larger than f.FallbackBytes, so the upload has already used the long noFallbackTimeout.
+// After an error, the result final is true if the caller should not retry. That happens in two cases:
+//   - The agent could not open the object store.
+//   - The tar is larger than f.FallbackBytes. Such an upload is already allowed to wait for a stalled store for
+//     a long time (noFallbackTimeout) before it fails.
 func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
@@ -50,8 +51,9 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 	defer slot.release()
 	stored, final, err = a.tryFiles(ctx, f, slot)
 	if errors.Is(err, errNoSlot) {
-		// The upload has too many files to run without a slot. Wait for one, and then start over. Waiting in the middle
-		// of the upload would tie up one of the node's few upload buffers.
+		// Only a few uploads with very many files (over task.MaxOutputsEntries) may run at once. This upload has that
+		// many files, and no slot was free. Wait for a slot, and then start the upload again. Waiting in the middle of
+		// the upload would tie up one of the node's few upload buffers.
 		if err = slot.await(ctx); err == nil {
 			stored, final, err = a.tryFiles(ctx, f, slot)
 		}
@@ -65,8 +67,8 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 func (a *Attempt) tryFiles(ctx context.Context, f Files,
 	slot *manyFilesSlot) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
-	// The Writer gets ctx instead of readCtx, which is cancelled when reading the files times out. collect.Outputs may
-	// still need to write the end of the tar after that timeout.
+	// The Writer must use ctx, not readCtx below. readCtx is cancelled when reading the files times out, but
+	// collect.Outputs may then still need to write the end of the tar.
 	to := &sink{manyFilesSlot: slot, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0),
 		fallbackBytes: f.FallbackBytes, readTimeout: f.ReadTimeout}
 	defer to.to.Discard()
@@ -87,8 +89,8 @@ func (a *Attempt) tryFiles(ctx context.Context, f Files,
 
 var errNoSlot = errors.New("other tasks are uploading very many files")
 
-// manyFilesSlot is one upload's claim on a slot of the pool. An upload must hold a slot to contain more than
-// task.MaxOutputsEntries files.
+// manyFilesSlot tracks whether one upload has permission to include more than task.MaxOutputsEntries (65,536) files.
+// Such uploads need much memory, so each must first take one of the few slots in pool, which acts as a semaphore.
 type manyFilesSlot struct {
 	pool  *shares.Pool
 	owner string
@@ -130,8 +132,10 @@ type sink struct {
 	readTimer *time.Timer
 }
 
-// Reserve implements collect.Sink, and always accepts the n bytes. Once the tar is too large to fall back to the node's
-// disk, Reserve raises the upload's timeout to noFallbackTimeout.
+// Reserve counts n more bytes of the tar, and always returns true. It implements collect.Sink.
+//
+// If the upload fails, the node normally keeps the tar on its own disk. Once the tar is too large for that, Reserve
+// makes the upload wait longer, up to 10 minutes, for an object store that accepts no data.
 func (s *sink) Reserve(n int64) bool {
 	if s.fallbackBytes -= n; s.fallbackBytes < 0 {
 		s.to.Patience = noFallbackTimeout

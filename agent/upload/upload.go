@@ -68,8 +68,8 @@ func (s *Service) Problem() error {
 	return s.uploader.Problem()
 }
 
-// store returns the store with that URL. After an error the next call tries again, so that an operator
-// can correct the credentials without a restart.
+// store returns the object store at the given URL, and opens it on first use. If opening fails, the next call tries
+// again, so that an operator can correct the credentials without restarting the agent.
 func (s *Service) store(url string) (objectstore.Store, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,17 +94,18 @@ type Attempt struct {
 	folder    objectstore.Folder
 	broken    error // broken is the error from opening the object store, or nil.
 	streams   []*stream
-	// persist decides whether to retry a stalled upload. Finish sets it, so a stream may call it only after Finish has
-	// marked the stream as ended.
+	// persist is the callback that decides whether to retry a stalled upload of stdout or stderr. It is nil until
+	// Finish sets it. Finish then marks the streams as ended, so a stream's goroutine must see that mark before it
+	// calls persist.
 	persist func(fitsSpool bool) bool
 	short   atomic.Bool // short is set by IncludeShortStreams.
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-// Begin starts to upload an attempt's stdout and stderr, which the program writes to entry. It uploads the first
-// maxOutput bytes of each, and stops when ctx ends. Call Begin before the program writes, and after entry.ChargeTo has
-// set the entry's owner.
+// Begin starts to upload an attempt's stdout and stderr, reading them from the given spool entry. It uploads the first
+// maxOutput bytes of each, and stops when ctx ends. Call Begin after entry.ChargeTo has set the entry's owner, and
+// before the program writes any output.
 func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, maxOutput int64, log *slog.Logger) *Attempt {
 	a := &Attempt{Service: s, log: log, owner: entry.Owner(), maxOutput: maxOutput, folder: objectstore.Folder{Path: place.Folder}}
 	ctx, a.cancel = context.WithCancel(ctx)
@@ -122,17 +123,17 @@ func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, ma
 // Usable reports whether the agent could open the store.
 func (a *Attempt) Usable() bool { return a.broken == nil }
 
-// IncludeShortStreams requests that stdout and stderr are uploaded even if they are short. Normally a stream of at most
-// task.HeadBytes is skipped, because the task's record in the cluster's state holds all of it. Call IncludeShortStreams
-// before spool.Entry.Finish.
+// IncludeShortStreams makes the Attempt upload stdout and stderr even if they are short. Normally a stream of at most 8
+// KiB (task.HeadBytes) is not uploaded, because the task's record in the cluster's state holds all of it. The call must
+// come before spool.Entry.Finish ends the streams.
 func (a *Attempt) IncludeShortStreams() { a.short.Store(true) }
 
-// Finish waits until stdout and stderr are uploaded, the object store has failed, or the context of Begin ends. It then
-// updates r to say what the store has, and why the store lacks the rest. Call it after spool.Entry.Finish. whole is
-// false if output was lost that a working store would have kept.
+// Finish waits until the uploads of stdout and stderr have succeeded, failed or been cancelled. It then records in r
+// how much of the output the object store has, and why the rest is missing. Call it after spool.Entry.Finish. It
+// returns false if output was lost that a working object store would have kept.
 //
-// Before Finish gives up on a stream, it calls persist, and tries again if persist returns true. The argument fitsSpool
-// says whether the node's disk holds the complete stream.
+// If an upload stalls, the callback persist decides whether to keep retrying. Its argument, fitsSpool, is true if the
+// node's disk holds the complete stream.
 func (a *Attempt) Finish(r *task.Result, persist func(fitsSpool bool) bool) (whole bool) {
 	a.persist = persist
 	results := []*task.Stream{&r.Stdout, &r.Stderr}
@@ -149,8 +150,10 @@ func (a *Attempt) Finish(r *task.Result, persist func(fitsSpool bool) bool) (who
 	if len(r.OnlyOnAgent()) > 0 {
 		r.NotStored = "its agent could not upload it in time; it stays there until the object store accepts it"
 	}
-	// The spool can keep task.MaxOutput bytes of a stream without the object store. If the task's limit is no higher,
-	// output is lost only when the spool is full, and a working store would not have prevented that.
+	// Return false only if output was lost that a working object store would have kept. The agent keeps up to
+	// task.MaxOutput (64 MiB) of a stream by itself, and needs the store only for more. So if the task's output limit
+	// is no higher than that, the store is never to blame: output within the limit is lost only when the agent's local
+	// space for output is full.
 	return a.maxOutput <= task.MaxOutput || !slices.ContainsFunc(results, func(st *task.Stream) bool { return st.Kept < min(st.Bytes, a.maxOutput) })
 }
 

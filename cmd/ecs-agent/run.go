@@ -251,8 +251,9 @@ func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error
 	return errors.Join(g.Wait(), err)
 }
 
-// notReady returns a function that announces through gossip why this node cannot register yet. The announcement
-// includes the node's name, because the control nodes normally learn the name only when the node registers.
+// notReady returns a function that tells the cluster, through gossip, the reason that this node cannot register yet. An
+// empty reason clears the message. The message includes the node's name, because the control nodes normally learn the
+// name only when the node registers.
 func (o *options) notReady(members *gossip.Members) func(why string) {
 	return func(why string) {
 		members.Update(func(m *gossip.Member) {

@@ -70,8 +70,9 @@ func (s *session) addSession() {
 	}
 	s.lastHeartbeat = s.cfg.Now()
 	s.lead.mu.sessions[s.node] = s
-	// Open discards the node's previous list of images and begins a new one. Two sessions of a node may start at once.
-	// Calling Open under the lock ensures that the new list belongs to the session that survives.
+	// Replace the leader's list of the node's images by a new, empty one. This must happen under the lock, because two
+	// sessions of a node may start at once. Otherwise the session that is ended could replace the list of the session
+	// that survives.
 	s.images = s.lead.images.Open(s.node)
 	s.lead.notifyLocked()
 }
@@ -115,7 +116,7 @@ func (s *session) setWarm(list []*ecsv1.Parked) {
 }
 
 // takeWarmLocked records that a task will use one of the agent's warm containers. shape is the hash of that container's
-// settings. The number of such containers in s.warm is lowered right away, without waiting for the agent's next report.
+// settings. The count s.warm[shape] is lowered right away, without waiting for the agent's next report.
 func (s *session) takeWarmLocked(shape uint64) {
 	if s.warm[shape] == 0 {
 		return

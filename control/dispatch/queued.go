@@ -6,9 +6,9 @@ import (
 	"ecs/internal/task"
 )
 
-// maxQueuesRead limits how many queues queuedOwners examines for one heartbeat. The waiting tasks in a queue have the
-// same owner and need the same resources, features and placement. They all fit on the same nodes, so queuedOwners
-// examines only the first task of each queue.
+// maxQueuesRead limits the work of queuedOwners, which runs for every heartbeat of an agent. It is the most queues that
+// one call examines. A queue holds the waiting tasks that have the same owner and need the same resources, features and
+// placement. These tasks all fit on the same nodes, so only the first task of each queue is examined.
 const maxQueuesRead = 256
 
 // queuedOwners returns up to two owners whose waiting tasks could run on an unhealthy node once that node recovers. It

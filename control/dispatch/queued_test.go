@@ -24,8 +24,9 @@ func TestAnUnhealthyNodeLearnsWhoWaitsForIt(t *testing.T) {
 			b.propose(state.Submit{Task: &task.Task{ID: task.ID(owner), Owner: owner, Spec: spec}})
 		}
 		for unfit, want := range map[string][]string{"": nil, "its disk is full": {"bob", "dan"}} {
-			// QueuedOwners depends on the node's stored health. The leader answers a heartbeat before it stores the
-			// health that the heartbeat reports, so only the answer to a second heartbeat shows the change.
+			// Send two heartbeats. The leader records a change in the node's health in the background, so its response
+			// to the first heartbeat may still be based on the old health. The second response has the up-to-date
+			// QueuedOwners.
 			for n := range uint64(2) {
 				beat := &ecsv1.Heartbeat{Number: n, Unfit: unfit}
 				a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: beat}}

@@ -42,9 +42,12 @@ func (o Outcome) LikelyMistake() bool {
 // OfRegistry reports whether the outcome is a failed start that concerns a whole registry rather than a single image.
 func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTimedOut }
 
-// PassedOn returns the task's latest unbroken series of failed starts, oldest first. After each of these attempts, the
-// task was queued for another node. The series excludes the current attempt, and any attempts from before the task's
-// last retry backoff.
+// PassedOn returns the attempts that have just failed to start the task's program, oldest first. Each of them was
+// "passed on": the task was queued again at once, for another node.
+//
+// The result holds only the consecutive attempts of this kind at the end of the task's history. Any other ended attempt
+// breaks the series, and so does an attempt that was followed by a retry delay. An attempt that is still in progress is
+// ignored.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
@@ -70,7 +73,9 @@ type Work struct {
 	Features Features // The Work includes only tasks that need all of these features.
 }
 
-// WorkOf returns the group of tasks that are likely to fail on a node on which t has failed to start with outcome o.
+// WorkOf takes a task t that has failed to start on a node with outcome o. It returns the group of tasks that are
+// likely to fail on that node too. For example, if the registry was unavailable, the group is all tasks of the same
+// owner that use this registry.
 func WorkOf(t *Task, o Outcome) Work {
 	switch {
 	case o.OfRegistry():
@@ -99,8 +104,11 @@ func (s *Spec) Registry() string {
 	return DefaultRegistry
 }
 
-// SetAside records that one node failed to start a task, and another node then started it. The failed node gets no more
-// tasks that match the embedded Work while other nodes can run them. From time to time it gets a single task as a
+// SetAside records that the leader avoids a node for a group of similar tasks. The record is made when the node fails
+// to start a task, and another node then starts the same task. The embedded Work defines the group, for example all
+// tasks of one owner that use the same image.
+//
+// The node gets no tasks of that group while other nodes can run them. From time to time it gets a single task as a
 // trial, to see whether it has recovered. The times in the record come from the leader's wall clock.
 type SetAside struct {
 	Work
@@ -111,11 +119,11 @@ type SetAside struct {
 	Trials  int       // Trials counts the trial tasks that the node has failed to start.
 }
 
-// Expires returns when the leader drops this record and stops avoiding the node, unless the node gets a trial task
-// first.
+// Expires returns when the leader drops this record and stops avoiding the node. Each trial task that the node gets
+// postpones that time.
 //
-// If no trial has failed yet, the node has failed only once, and the cause may have been temporary. Such a record
-// expires early, before it can trigger the monitoring alert ECSAgentSetAside.
+// The record expires sooner if no trial has failed yet. The node has then failed only once, and the cause may have been
+// temporary. Such a record is usually gone before the monitoring alert ECSAgentSetAside fires, which takes 5 minutes.
 func (s *SetAside) Expires() time.Time {
 	if s.Trials == 0 {
 		return s.TrialAt.Add(3 * time.Minute)
@@ -123,7 +131,8 @@ func (s *SetAside) Expires() time.Time {
 	return s.TrialAt.Add(30 * time.Minute)
 }
 
-// SetAsideFor reports whether placement should avoid the node for t, because the node has failed to start such tasks.
+// SetAsideFor reports whether the leader should avoid placing t on the node, because the node has failed to start a
+// similar task. A similar task has the same owner and, depending on the failure, the same image or the same registry.
 func (n *Node) SetAsideFor(t *Task) bool {
 	return slices.ContainsFunc(n.SetAside, func(s SetAside) bool { return s.Includes(t) })
 }

@@ -159,9 +159,11 @@ func TestEachLibraryHasOneImporter(t *testing.T) {
 		"github.com/hashicorp/raft-wal":       {"ecs/control/replica/storage", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-autopilot": {"ecs/control/replica"},
 		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip", "ecs/internal/gossip/gossiptest"},
-		// These packages need the Docker client. Package egress creates the Docker network for tasks. Package direct
-		// passes the client on to packages docker and egress. Package devcluster removes what a cluster has created in
-		// Docker, and test/images builds images.
+		// Only the packages below may import the Docker client. Some of the reasons are not obvious:
+		//   - egress creates the Docker network for tasks.
+		//   - direct passes the client on to the packages docker and egress.
+		//   - devcluster removes what a cluster has created in Docker.
+		//   - test/images builds images.
 		"github.com/docker/docker/client": {"ecs/cmd/ecsctl/images/loopback", "ecs/agent/runtime/docker", "ecs/agent/runtime/egress", "ecs/agent/runtime/direct",
 			"ecs/cmd/ecs-agent", "ecs/ops/devcluster", "ecs/ops/check/doctor", "ecs/test/"},
 	}

@@ -79,8 +79,9 @@ func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 				t.Errorf("node %s has %d attempts, want 4", n.ID, n.Attempts)
 			}
 		}
-		// Drain an agent through each control node. Each response must have the agent's current number of attempts,
-		// because an operator shuts a drained agent down as soon as that number is zero.
+		// Send a request to drain the same agent to every control node. Each response must report the agent's current
+		// number of attempts. A stale count of zero would make an operator shut the agent down while it still runs
+		// tasks.
 		for _, through := range c.Controls {
 			if n, err := through.Drain(c.Agents[0].ID()); err != nil || n.Attempts != 4 {
 				t.Errorf("drained through %s: got %+v, %v, want 4 attempts", through.Name(), n, err)
@@ -215,8 +216,8 @@ func TestRestartedAgentsGoOnWithWhatRuns(t *testing.T) {
 }
 
 // A control node that is asked to stop keeps serving for a while, so that its clients can move to other control nodes.
-// If a cluster has just one control node, that node must stop at once, because its clients have nowhere to move. The
-// node can then be back in time to renew the leases of the running tasks before they expire.
+// But the only control node of a cluster must stop at once, because its clients have nowhere to move. Stopping at once
+// lets it restart in time to renew the leases of the running tasks.
 func TestControlNodesRestartUnderWhatRuns(t *testing.T) {
 	const drain = time.Minute
 	for _, controls := range []int{1, 3} {

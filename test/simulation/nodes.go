@@ -145,7 +145,7 @@ type Control struct {
 	damage error // damage is the error with which the node last exited, if the cause was damaged data.
 	disk   ringDisk
 	server *control.Server
-	label  string // label is the cluster name that the node uses in gossip. Only Cluster.Copy sets it.
+	label  string // label overrides the cluster's name in gossip. It is empty unless Cluster.Copy made the node.
 
 	// MayYield lets the node exit without failing the test if the node finds that a second copy of its cluster is
 	// running. That can happen after the cluster was recovered or restored on another node.
@@ -412,8 +412,8 @@ func (a *Agent) Revive() {
 // Operator is the only API key that has the role "operate".
 const Operator = "operator"
 
-// The type anyone is an authenticator that accepts every non-empty API key, and uses the key as the owner's name. The
-// keys in the constants Operator and Admin get the roles "operate" and "admin". All other keys get the role "run".
+// anyone is an authenticator that accepts every non-empty API key, and uses the key as the owner's name. The key
+// "operator" gets the role "operate", and the key "admin" gets the role "admin". All other keys get the role "run".
 type anyone struct{}
 
 func (anyone) Remembered(key, _ string) (access.Principal, bool) {

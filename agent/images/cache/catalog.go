@@ -1,8 +1,9 @@
-// Package cache lists the images that the agent has fetched. It removes images that are obsolete or damaged, and unused
-// images when disk space is needed.
+// Package cache lists the images that the agent has fetched. It removes images that are obsolete or damaged. When disk
+// space is needed, it also removes unused images.
 //
-// A node keeps an image in one of two forms: unpacked by the agent (package unpackstore), or in Docker Engine. The
-// Catalog covers both forms and all sources. It also decides whose layers an owner may reuse.
+// An image comes from a registry or from the cluster's object store. The node either unpacks it itself (package
+// unpackstore), or keeps it in Docker Engine. The Catalog lists all of these images. It also decides which of the
+// layers on the node an owner may reuse without downloading them.
 package cache
 
 import (
@@ -27,7 +28,8 @@ type Config struct {
 	Damage   *damage.Detector
 	// Repository is the repository in which this agent tags the images that it loads into the engine.
 	Repository string
-	// Dir is the directory of the file that lists the images in the engine. If it is empty, nothing is saved.
+	// Dir is the directory in which the Catalog saves its list of the engine's images. If Dir is "", the list is not
+	// saved.
 	Dir string
 	Log *slog.Logger
 }
@@ -36,7 +38,8 @@ type Config struct {
 type Catalog struct {
 	cfg    Config
 	engine *engineImages
-	// deleted holds the ids of the unpacked images that were deleted from the cluster's object store.
+	// deleted holds the ids of the stored images that the cluster has deleted, but of which this node still has an
+	// unpacked copy.
 	deleted sync.Map
 }
 
@@ -54,7 +57,8 @@ func (c *Catalog) Close() {
 
 // Query says which image a task needs.
 type Query struct {
-	// Name is repository@digest for an image from a registry, and the task.ImageKey for a stored image.
+	// Name identifies the image. For an image from a registry, it is repository@digest. For a stored image, it is the
+	// random id with which agents fetch the image (task.ImageKey).
 	Name string
 	// Ref is the reference as the task gives it.
 	Ref   string
@@ -79,8 +83,11 @@ func splitName(name string) (repository, digest string, fromRegistry bool) {
 	return repository, digest, true
 }
 
-// Find returns the node's copy of an image, and records its use. It returns runtime.ErrNoImage if the node has no copy
-// whose layers the owner may use. The caller must have checked that the owner has access to the named image.
+// Find returns the node's copy of an image, and records its use. The caller must have checked that q.Owner has access
+// to the image's name.
+//
+// Find returns runtime.ErrNoImage if the node has no copy. It returns the same error if the owner must first download
+// some of the copy's layers to prove that it has access to them too.
 func (c *Catalog) Find(ctx context.Context, q Query) (runtime.NodeImage, error) {
 	if q.Unpacked {
 		c.cfg.Unpacked.MarkDamaged(c.cfg.Damage.DamagedDirs()...)
@@ -100,8 +107,9 @@ func (c *Catalog) Find(ctx context.Context, q Query) (runtime.NodeImage, error) 
 	if q.Repository() == "" {
 		return runtime.NodeImage{}, runtime.ErrNoImage
 	}
-	// Look for an image that the engine has pulled itself. The engine knows the name repository@digest only if it has
-	// pulled the image from that repository. An owner with access to the repository may therefore use the image.
+	// Look for an image that the engine has pulled itself. q.Name has the form repository@digest, and the engine knows
+	// such a name only if it has pulled the image from that repository. A match thus proves that the image came from
+	// the repository, so any owner with access to the repository may use the image.
 	image, err := c.cfg.Engine.Inspect(ctx, q.Name)
 	if err == nil {
 		c.engine.usePulled(q, image)
@@ -144,9 +152,9 @@ type Layer struct {
 	ID string `json:"id"`
 	// Bytes is the layer's size on the disk, which may be an estimate.
 	Bytes int64 `json:"bytes"`
-	// Zstd is true if a stored layer is compressed with zstd. The engine may also have an uncompressed copy of such a
-	// layer, which an earlier release has loaded. That copy has the same ID but a different digest, so a layer is
-	// reused only if both ID and Zstd match.
+	// Zstd is true if the layer belongs to a stored image and is compressed with zstd. The engine may hold the same
+	// layer uncompressed, if an older version of the agent loaded it. The two copies have the same ID but different
+	// digests, so a layer is reused only if both ID and Zstd match.
 	Zstd bool `json:"zstd,omitempty"`
 	// Downloaded is true if the layer's bytes came from the image's own repository. Every owner with access to that
 	// repository may then use the layer. It is not enough that a manifest in the repository lists the layer, because a
@@ -154,8 +162,8 @@ type Layer struct {
 	Downloaded bool `json:"downloaded,omitempty"`
 }
 
-// List returns all images. running maps each owner to the digests of the images that the owner's tasks use. Those
-// images get the current time as their time of last use.
+// List returns all images. It also marks the images that tasks are using: their time of last use becomes the current
+// time. The parameter "running" holds the digests of those images, grouped by the tasks' owner.
 func (c *Catalog) List(running map[string][]string) []Image {
 	users := make(map[string][]string)
 	for owner, digests := range running {
@@ -181,9 +189,9 @@ func (c *Catalog) List(running map[string][]string) []Image {
 	return all
 }
 
-// isRunning reports whether a task uses an image. users maps each digest to the owners whose tasks use it. For an image
-// from a registry, any owner's task counts, because all owners share one copy. For a stored image, only the tasks of
-// owner count, because each owner has a separate copy.
+// isRunning reports whether any task uses the given image. The map `users` lists, for each digest, the owners whose
+// tasks use it. All owners share one copy of an image from a registry, so any owner's task counts. Each owner has a
+// separate copy of a stored image, so a task counts only if it belongs to the given owner.
 func isRunning(users map[string][]string, name, digest, owner string) bool {
 	if _, _, fromRegistry := splitName(name); fromRegistry {
 		return len(users[digest]) > 0
@@ -191,9 +199,13 @@ func isRunning(users map[string][]string, name, digest, owner string) bool {
 	return slices.Contains(users[digest], owner)
 }
 
-// Refs returns the references of the usable images. It also returns one entry for each pair of an owner and a layer
-// that this owner need not download again. The leader uses the list to place tasks. The agent also removes the warm
-// containers of an image that disappears from the list.
+// Refs lists the images and layers that this node has. The list contains:
+//
+//   - the references of all usable images
+//   - an entry for each layer, once for every owner who may use that layer without downloading it again
+//
+// The leader uses the list to place tasks. When an image disappears from the list, the agent removes the image's warm
+// containers.
 func (c *Catalog) Refs() (all []string) {
 	for _, image := range c.List(nil) {
 		if image.Usable && !image.Deleted {
@@ -206,7 +218,8 @@ func (c *Catalog) Refs() (all []string) {
 	return all
 }
 
-// Has reports whether matches returns true for the repository and the digest of any usable image from a registry.
+// Has reports whether the node has a usable registry image that passes a test. The test is the given function, which
+// receives each image's repository and digest.
 func (c *Catalog) Has(matches func(repository, digest string) bool) bool {
 	return slices.ContainsFunc(c.List(nil), func(image Image) bool {
 		repository, digest, fromRegistry := splitName(image.Name)
@@ -214,8 +227,9 @@ func (c *Catalog) Has(matches func(repository, digest string) bool) bool {
 	})
 }
 
-// LastDigest returns the digest of the most recently used registry image that tasks have requested as ref. It returns
-// "" if the node has no such image.
+// LastDigest returns the digest for an image reference, such as "busybox:1", from the registry images on this node. If
+// tasks have used that reference for several images, it picks the most recently used one. It returns "" if the node has
+// no usable image for the reference.
 func (c *Catalog) LastDigest(ref string) (digest string) {
 	var last time.Time
 	for _, image := range c.List(nil) {
@@ -227,14 +241,16 @@ func (c *Catalog) LastDigest(ref string) (digest string) {
 	return digest
 }
 
-// remove removes an image from the node and from the Catalog. It first calls release with the image's id. It returns
-// runtime.ErrImageInUse if a container uses the image. If the image is already gone, or if the operator has tagged it
-// in order to keep it, remove only drops the Catalog's entry and returns false.
+// remove removes an image from the node and from the Catalog. Just before that, it calls the function release, which
+// removes the warm containers that use the image. It returns runtime.ErrImageInUse if a container still uses the image.
+//
+// If the image is already gone, or if the operator has tagged it in order to keep it, remove only drops the Catalog's
+// entry and returns false.
 func (c *Catalog) remove(ctx context.Context, image Image, release func(id string)) (removed bool, _ error) {
 	if image.Unpacked {
 		release(image.Handle)
-		// If the image was deleted from the object store, keep those of its layers that the store still has. The
-		// image's next version may need them.
+		// If the image was deleted from the object store, its next version may reuse some of its layers. So the node
+		// keeps each layer that still exists in the object store.
 		_, keepLayers := c.deleted.Load(image.Handle)
 		if err := c.cfg.Unpacked.Remove(image.Handle, keepLayers); err != nil {
 			return false, err

@@ -40,13 +40,14 @@ type noUsers struct{}
 func (noUsers) Running() map[string][]string    { return nil }
 func (noUsers) Release(context.Context, string) {}
 
-// sizeOf returns the total size of the images, and counts a shared layer only once. In the engine, two images share a
-// layer only if all the layers below that layer are the same too.
+// sizeOf returns the total size of the images. A layer that several images share counts only once. The container engine
+// shares a layer between two images only if all their lower layers are the same too. Otherwise it stores the layer
+// twice, so the layer counts twice.
 func sizeOf(images []Image) (total int64) {
 	// A chain is a layer together with all layers below it. The loop numbers the distinct chains, starting at 1, and
 	// adds the size of a chain's top layer when it first sees that chain.
 	type chain struct {
-		parent int // parent is the number of the chain under the top layer, or 0 if there is none.
+		parent int // parent is the number of the chain without its top layer, or 0 for a single layer.
 		id     string
 	}
 	chainNumbers := make(map[chain]int)
@@ -59,8 +60,9 @@ func sizeOf(images []Image) (total int64) {
 				chainNumbers[current] = number
 				total += l.Bytes
 			}
-			// Only layers in the engine form chains. A layer whose ID is an absolute path was unpacked by the agent
-			// itself. Images share such a layer even if their lower layers differ, so its ID alone identifies it.
+			// An absolute path as ID means that the agent has unpacked the layer itself, outside the engine. Images
+			// share such a layer even if the layers below it differ. So current.parent is not set, and the layer is
+			// identified by its ID alone.
 			if !filepath.IsAbs(l.ID) {
 				current.parent = chainNumbers[current]
 			}
@@ -97,8 +99,8 @@ func (c *Collector) Owns(handle string) bool {
 	return slices.ContainsFunc(c.list(), func(image Image) bool { return image.Handle == handle })
 }
 
-// removable returns the images that have been unused for at least age. It leaves out images whose removal has failed
-// within the last retryRemovalAfter.
+// removable returns the images that have been unused for at least the given duration. If an attempt to remove an image
+// has failed, that image is left out for the next 10 seconds (retryRemovalAfter).
 func (c *Collector) removable(age time.Duration) []Image {
 	return slices.DeleteFunc(c.list(), func(image Image) bool {
 		failedAt, ok := c.failedAt.Load(image.Handle)
@@ -125,7 +127,8 @@ func nextToRemove(images []Image) (next Image) {
 	return next
 }
 
-// exclusively calls do while no other removal of images is in progress. If ctx ends during the wait, do is not called.
+// exclusively waits until no other removal of images is in progress, and then runs the callback. Other removals wait
+// until the callback returns. If ctx ends during the wait, the callback does not run.
 func (c *Collector) exclusively(ctx context.Context, do func()) {
 	select {
 	case c.removing <- struct{}{}:
@@ -135,9 +138,9 @@ func (c *Collector) exclusively(ctx context.Context, do func()) {
 	}
 }
 
-// removeOne removes one image that has been unused for at least age, and reports whether it succeeded. It removes
-// nothing if shouldRemove returns false for the list of candidates. If the engine refuses to remove an image, removeOne
-// tries the next candidate.
+// removeOne removes one image, and reports whether it has removed any. The candidates are the images that have not been
+// used for the duration age or longer. Nothing is removed if shouldRemove(candidates) returns false. If an image can't
+// be removed, removeOne tries the next candidate. The parameter why is the reason that is logged.
 func (c *Collector) removeOne(ctx context.Context, age time.Duration, why string,
 	shouldRemove func([]Image) bool) bool {
 	gone := false
@@ -156,9 +159,11 @@ func (c *Collector) removeOne(ctx context.Context, age time.Duration, why string
 	return gone
 }
 
-// RemoveUnused implements disk.Cache.RemoveUnused. It skips images that were used within the last requestGrace, because
-// a task may be about to start from them. If no other image can be removed, it waits for requestGrace and tries again.
-// Without that second try, the disk manager could kill a task although removing an image would have been enough.
+// RemoveUnused removes one image that no task uses, and reports whether it did. It implements disk.Cache.
+//
+// It skips images that were requested within the last second (requestGrace), because a task may be about to start from
+// them. If only skipped images are left, it waits a second and tries again. Without that retry, the disk manager could
+// kill a task although removing an image would have been enough.
 func (c *Collector) RemoveUnused(ctx context.Context) (removed bool) {
 	const why = "the disk is short"
 	always := func([]Image) bool { return true }
@@ -173,8 +178,8 @@ func (c *Collector) RemoveUnused(ctx context.Context) (removed bool) {
 
 // RemoveIdle implements disk.Cache.RemoveIdle.
 func (c *Collector) RemoveIdle(ctx context.Context, lack disk.Amount) (removed bool) {
-	// lack is the amount to free. If the disk is mostly filled by other files, removing images would hardly help. So an
-	// image is removed only if inodes are needed, or if the idle images add up to more than lack.Bytes/4.
+	// Remove an image only if that is likely to help: either inodes have to be freed, or the idle images add up to more
+	// than a quarter of the bytes to be freed (lack.Bytes). Otherwise the disk is mostly filled by other files.
 	helps := func(idle []Image) bool { return lack.Inodes > 0 || sizeOf(idle) > lack.Bytes/4 }
 	return c.removeOne(ctx, idleAfter, "the disk is filling up", helps)
 }
@@ -190,8 +195,8 @@ func (c *Collector) Trim(ctx context.Context, limit int64) {
 	}
 }
 
-// RemoveDamaged removes the named images that are still damaged, and reports whether all of them are gone. If any of
-// the damaged images is in use, it removes nothing.
+// RemoveDamaged checks the named images again, and removes those that are still damaged. It returns true if none of the
+// damaged images is left. If any of them is in use, it removes nothing and returns false.
 func (c *Collector) RemoveDamaged(ctx context.Context, names []string) (gone bool) {
 	// Check each image again. Since the damage was found, the agent may have removed the image and downloaded an intact
 	// copy for another task.

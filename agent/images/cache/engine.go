@@ -38,15 +38,20 @@ type entry struct {
 	Layers   []Layer   `json:"layers"`
 	Refs     []string  `json:"refs"`
 	Used     time.Time `json:"used"`
-	// Gone is the time at which the agent noticed that the cluster's object store no longer has the image, or zero.
+	// Gone is set if this is a stored image that has been deleted from the cluster's object store. It is the time at
+	// which the agent noticed the deletion.
 	Gone     time.Time `json:"gone,omitzero"`
 	Complete bool      `json:"complete"`
 	Foreign  bool      `json:"foreign,omitempty"`
-	// Contents lists a digest of the files in each layer of a stored image. The leader uses these digests to find the
-	// nodes that already have the layers for a task.
+	// Contents has one digest for each layer of a stored image. The digest identifies the files in that layer. The
+	// leader uses these digests to find the nodes that already have the layers for a task.
 	Contents []string `json:"contents,omitempty"`
-	// Borrowed lists the lowest layers of a stored image whose compressed form the engine may lack. Each element is the
-	// digest by which the engine knows the layer. It is copied from Reuse.Borrowed when the load ends.
+	// Borrowed is set only for a stored image. It lists the layers for which the engine may have only the unpacked
+	// files, and not the compressed data. That happens, for example, if the engine already got the same files with
+	// another image.
+	//
+	// The list starts at the lowest layer and has no gaps. Each element is the engine's digest of the uncompressed
+	// layer. The list is recorded once the image has been loaded into the engine.
 	Borrowed []string `json:"borrowed,omitempty"`
 	// fetching counts the loads and pulls of the image that are in progress.
 	fetching int
@@ -61,8 +66,9 @@ func (e *engineImages) tag(name string) string {
 	return e.repository + ":" + name
 }
 
-// use records that a task asks for a loaded image. It returns false if the image is not complete, or if the task's
-// owner has not yet proved its access to all of the image's layers.
+// use reports whether the task's owner may use the image that the agent has loaded into the engine under the given tag.
+// If so, it records the use. It returns false if the image is missing or incomplete, or if the owner must first
+// download some of the layers to prove that it has access to them.
 func (e *engineImages) use(tag string, q Query) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -74,15 +80,16 @@ func (e *engineImages) use(tag string, q Query) bool {
 	return true
 }
 
-// usableLayers returns how many of the image's lowest layers the owner of q may use without downloading them.
+// usableLayers returns how many of this cached image's layers q.Owner is allowed to reuse instead of downloading them.
+// The count starts at the bottom layer, so a result of 2 means the two lowest layers.
 func (image *entry) usableLayers(q Query) int {
 	repository, _, fromRegistry := splitName(image.Name)
 	switch {
 	case fromRegistry != (q.Repository() != ""):
 		return 0
 	case !fromRegistry:
-		// Knowing the id of a stored layer proves access to the layer. The ids are random, and the control nodes reveal
-		// them only to the image's owner.
+		// This is a stored image, so all its layers may be used. Knowing the id of a stored layer proves the right to
+		// use it, because the ids are random and the control nodes reveal them only to the image's owner.
 		return len(image.Layers)
 	case slices.Contains(image.Entitled, q.Owner):
 		return len(image.Layers)
@@ -120,7 +127,8 @@ func (e *engineImages) usePulled(q Query, found runtime.NodeImage) {
 	image.touch(q.Ref)
 }
 
-// protect keeps the Collector from removing an image soon, because a load reuses its layers.
+// protect marks an image as just used, so that the Collector does not choose it for removal soon. It is called when a
+// new image is about to reuse this image's layers.
 func (e *engineImages) protect(handle string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -129,8 +137,8 @@ func (e *engineImages) protect(handle string) {
 	}
 }
 
-// list does the work of Catalog.List for the images in the engine. users maps each digest to the owners whose tasks use
-// it.
+// list returns the agent's records of the images in the engine. If an image is in use, list also sets its time of last
+// use to now. The argument maps an image's digest to the owners whose tasks are using that image.
 func (e *engineImages) list(users map[string][]string) (all []Image) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -139,7 +147,9 @@ func (e *engineImages) list(users map[string][]string) (all []Image) {
 			_, digest, _ := strings.Cut(ref, "@")
 			return isRunning(users, image.Name, digest, image.Owner)
 		}
-		// A registry image has its digest in its name, and a stored image has it in each reference.
+		// To find out whether a task uses the image, look up its digest, the part after "@". A registry image has the
+		// digest in image.Name. A stored image has it in image.Refs, the references with which tasks have asked for the
+		// image.
 		inUse := image.fetching > 0 || runs(image.Name) || slices.ContainsFunc(image.Refs, runs)
 		if inUse {
 			image.Used = time.Now()
@@ -165,8 +175,9 @@ func (e *engineImages) eachStoredLayer(do func(owner, content string)) {
 	}
 }
 
-// adopt adds an incomplete entry for each of the agent's own tags that has no entry, so that the next cleanup removes
-// the image. An earlier agent process may have ended before it saved the entry.
+// adopt finds the images that an earlier agent process has loaded into the engine but has not recorded before it ended.
+// Their tags are in the agent's own repository, but are missing from e.entries. adopt records each such image as
+// incomplete, so that the next cleanup removes it.
 func (e *engineImages) adopt(tags []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -11,11 +11,13 @@ import (
 
 // Reuse says which layers of an image need not be sent to the engine.
 type Reuse struct {
-	// Layers is the number of the image's lowest layers that the engine has, and that the owner may use.
+	// Layers is how many layers can be skipped, counting from the image's lowest layer. The engine already has these
+	// layers, and the task's owner may use them.
 	Layers int
-	// Borrowed lists the reused layers whose compressed form the engine may lack, because it got the same files from
-	// another source. These are always the lowest layers. Each element is the digest by which the engine knows the
-	// uncompressed layer.
+	// Borrowed lists the reused layers that the engine has unpacked, but may not have in the compressed form that this
+	// image names. For example, the engine may have got a layer from another registry, which compresses it differently.
+	// The list starts at the image's lowest layer and has no gaps. Each element is the digest by which the engine knows
+	// the uncompressed layer.
 	Borrowed []string
 }
 
@@ -34,12 +36,13 @@ type Load struct {
 	layers []Layer
 }
 
-// BeginLoad records that an image is about to be loaded into the engine, and finds the layers that it can reuse. The
-// caller must call End.
+// BeginLoad records that an image is about to be loaded into the engine, and finds out which of the image's layers the
+// engine already has. The caller must call End on the result.
 //
-// contents and base are used for a stored image only. contents lists the content digests of its layers. If the image
-// was built on another image of the same owner that the engine still has, base lists the digests of the layers that the
-// two images share.
+// The last two parameters apply only to a stored image:
+//   - `contents` has one digest for each layer, which identifies the files in that layer.
+//   - `base` lists the digests of the layers that this image shares with the image it was built on. It is set
+//     only if that earlier image has the same owner and is still in the engine.
 func (c *Catalog) BeginLoad(ctx context.Context, q Query, layers []Layer, contents, base []string) *Load {
 	e := c.engine
 	l := &Load{Tag: e.tag(q.Name), images: e, query: q, layers: slices.Clone(layers)}
@@ -78,7 +81,8 @@ func (c *Catalog) confirm(ctx context.Context, tag string) bool {
 	return true
 }
 
-// bestDonor returns the loaded image from which l can reuse the most layers. It returns nil if none improves l.Reuse.
+// bestDonor returns the fully loaded image from which l can reuse the most layers. The donor is nil if no image offers
+// more layers than l already reuses.
 func (l *Load) bestDonor() (tag string, donor *entry) {
 	l.images.mu.Lock()
 	defer l.images.mu.Unlock()
@@ -101,8 +105,8 @@ func (l *Load) sharedWith(other *entry) (n int) {
 	return n
 }
 
-// reuseFrom changes l.Reuse to the lowest layers that l's image shares with other. It does nothing if l.Reuse already
-// covers at least as many layers.
+// reuseFrom plans to reuse the bottom layers that the image being loaded has in common with the given image. It records
+// this plan in l.Reuse, unless the current plan already reuses at least as many layers.
 func (l *Load) reuseFrom(other *entry) {
 	n := l.sharedWith(other)
 	if n <= l.Reuse.Layers {
@@ -114,8 +118,9 @@ func (l *Load) reuseFrom(other *entry) {
 		l.Reuse = Reuse{Layers: n, Borrowed: other.Borrowed[:min(n, len(other.Borrowed))]}
 		return
 	}
-	// Two registries may compress the same layer differently. The engine may therefore lack the compressed form that
-	// this image names, so list every reused layer in Borrowed.
+	// The engine has the files of these layers, but it may have got them from a registry that compresses them
+	// differently. It would then lack the compressed layers that the new image's manifest lists. To allow for that,
+	// mark every reused layer as Borrowed.
 	l.Reuse = Reuse{Layers: n}
 	for i := range n {
 		l.Reuse.Borrowed = append(l.Reuse.Borrowed, l.layers[i].ID)
@@ -148,12 +153,13 @@ func (l *Load) reusePulled(ctx context.Context, c *Catalog) {
 	}
 }
 
-// SaveIncomplete saves the list of the engine's images, in which this image is marked as incomplete. It reports whether
-// the write has succeeded. Without this write, the list on the disk may still show the image as complete, from an
-// earlier copy that the engine no longer has.
+// SaveIncomplete records on disk that the image being loaded is incomplete. It writes the whole list of the engine's
+// images, and reports whether the write succeeded. Without this write, the list could still call the image complete, if
+// the engine once had the image and has since lost it.
 func (l *Load) SaveIncomplete() bool { return l.images.file.Write(&l.images.mu, l.images.entries) }
 
-// Overtaken reports whether a concurrent Load has finished loading the same image. If so, it sets OnlyVerify.
+// Overtaken reports whether a concurrent Load has already finished loading the same image into the engine. If so, it
+// sets l.OnlyVerify, which tells the caller to verify the owner's access to the image, but not to load it again.
 func (l *Load) Overtaken() bool {
 	l.images.mu.Lock()
 	defer l.images.mu.Unlock()
@@ -161,12 +167,14 @@ func (l *Load) Overtaken() bool {
 	return l.OnlyVerify
 }
 
-// End records the result of the Load. loaded is the image as the engine shows it, or nil if the load has failed.
+// End records the result of the Load. Pass the image as the engine reports it, or nil if the load has failed.
 //
-// For a successful load, the caller must have downloaded and verified all layers that l.Reuse does not cover. The
-// caller may have reduced l.Reuse to fewer layers. The engine may know a stored layer by a different digest than the
-// image states. In that case, l.Reuse.Borrowed must list the engine's digests from the lowest layer up to the last such
-// layer.
+// Before reporting success, the caller must have downloaded and verified every layer except the lowest l.Reuse.Layers,
+// which were reused. The caller may have lowered that number since BeginLoad.
+//
+// For a stored image, the engine's digest of a layer can differ from the digest that the image lists. The caller must
+// then put the engine's digests into l.Reuse.Borrowed, from the lowest layer up to the highest one that differs. For
+// example, if only the third layer differs, Borrowed holds three digests.
 //
 // After a failure, the image stays in the Catalog as incomplete, because the engine may hold a part of it.
 func (l *Load) End(loaded *runtime.NodeImage) {
@@ -203,8 +211,11 @@ func (l *Load) End(loaded *runtime.NodeImage) {
 	}
 }
 
-// BeginPull records that the engine is about to pull an image itself. The entry is saved first, because the engine may
-// complete the pull after the agent has exited, and an image without an entry would never be removed.
+// BeginPull adds an image to the catalog before the engine pulls that image itself. Call the returned function when the
+// pull has ended.
+//
+// BeginPull also writes the catalog to disk, because the engine may complete the pull after the agent has exited. If
+// the image were missing from the catalog, the restarted agent would never remove it.
 func (c *Catalog) BeginPull(q Query) (end func()) {
 	e := c.engine
 	e.mu.Lock()

@@ -11,8 +11,10 @@ import (
 const keepReplaced = 24 * time.Hour
 
 // RemoveUseless removes the images that are damaged or incomplete. It also removes each unpacked layer that belongs to
-// no image and has been unused for keepReplaced. It drops the entries of foreign images (see Image.Foreign) that the
-// engine no longer has.
+// no image and has been unused for a day (keepReplaced).
+//
+// It never removes an image that was pulled without the agent, for example by an operator. It only drops the catalog's
+// entry for that image once the engine no longer has it.
 func (c *Collector) RemoveUseless(ctx context.Context) {
 	cfg := c.catalog.cfg
 	cfg.Unpacked.MarkDamaged(cfg.Damage.DamagedDirs()...)
@@ -24,8 +26,10 @@ func (c *Collector) RemoveUseless(ctx context.Context) {
 	c.exclusively(ctx, func() {
 		for _, image := range c.list() {
 			unused := time.Since(image.Used)
-			// The engine may still complete a pull after the agent has given up on it. So the entry of an incomplete
-			// pull stays for idleAfter. Without an entry, the agent would never remove an image that arrives late.
+			// The engine may still finish a pull after the agent has given up on it. So an incompletely pulled image
+			// stays in the catalog until it has been unused for a minute (idleAfter). Otherwise the agent would not
+			// know of an image that arrives late, and would never remove it. A pulled image is one whose Handle equals
+			// its Name.
 			pending := !image.Unpacked && (image.InUse || image.Handle == image.Name && unused < idleAfter)
 			abandoned := image.Unpacked && image.Name == "" && unused > keepReplaced
 			if !image.Usable && !pending || abandoned {
@@ -35,8 +39,9 @@ func (c *Collector) RemoveUseless(ctx context.Context) {
 	})
 }
 
-// AdoptTags finds the images that an earlier agent process has loaded into the engine without recording them, so that
-// RemoveUseless removes them. It returns the error of the engine.
+// AdoptTags finds images that have one of the agent's tags in the engine, but are missing from the agent's catalog. An
+// earlier agent process may have ended before it recorded them. AdoptTags records these images as incomplete, so that
+// RemoveUseless removes them. It returns an error if the engine cannot list its tags.
 func (c *Collector) AdoptTags(ctx context.Context) error {
 	tags, err := c.catalog.cfg.Engine.List(ctx)
 	c.catalog.engine.adopt(tags)
@@ -44,7 +49,7 @@ func (c *Collector) AdoptTags(ctx context.Context) error {
 }
 
 // RemoveDeleted removes the node's copies of the images and layers that were deleted from the cluster's object store.
-// The function existing takes the ids of stored images and layers, and returns those that the store still has.
+// The callback receives ids of stored images and layers, and must return the ids that the object store still has.
 func (c *Collector) RemoveDeleted(ctx context.Context, existing func(context.Context, []string) ([]string, error)) {
 	catalog := c.catalog
 	stored := slices.DeleteFunc(c.list(), func(image Image) bool {
@@ -104,11 +109,11 @@ func (c *Catalog) goneBlobs(ctx context.Context, stored []Image,
 	return gone, nil
 }
 
-// obsolete returns the tags of the stored images that should be removed from the engine. gone holds the ids of the
-// images and layers that were deleted from the object store.
+// obsolete returns the tags of the stored images that should be removed from the engine, because they were deleted from
+// the object store. The parameter "gone" is the set of deleted image ids and layer ids.
 //
-// Removing an image from the engine also removes the layers that no other image uses. So obsolete spares an image in
-// gone for up to keepReplaced, if it is the only image here with a layer that a later image could reuse.
+// A deleted image is kept for up to 24 hours (keepReplaced) if its next version could reuse one of its layers, and no
+// other image that stays in the engine has that layer. Removing the image would remove that layer too.
 func (e *engineImages) obsolete(gone map[string]bool) (tags []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -134,8 +139,9 @@ func (e *engineImages) obsolete(gone map[string]bool) (tags []string) {
 	return tags
 }
 
-// hold adds the ids of the image's reusable layers to the set held, and reports whether the set has grown. A layer can
-// be reused only together with all layers below it, so hold stops at the first layer that is in the set gone.
+// hold adds the ids of the image's reusable layers to the set "held", and reports whether any of them was new. The set
+// "gone" lists the layers that were deleted from the object store. A deleted layer cannot be reused, and neither can
+// any layer above it.
 func (image *entry) hold(held, gone map[string]bool) (added bool) {
 	for _, l := range image.Layers {
 		if gone[l.ID] {

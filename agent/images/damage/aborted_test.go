@@ -49,7 +49,8 @@ func withCheckedImage(t *testing.T, test func(t *testing.T, d *Detector, dirs []
 	})
 }
 
-// withoutDescriptors calls do while every attempt of this process to open a file fails with EMFILE.
+// withoutDescriptors runs the given function with this process's limit on open files set to 0. Opening any file then
+// fails with EMFILE.
 func withoutDescriptors(t *testing.T, do func()) {
 	var usual syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &usual); err != nil {

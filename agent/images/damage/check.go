@@ -9,8 +9,8 @@ import (
 	"ecs/internal/wait"
 )
 
-// maxCheckedFailures limits how many error messages of failed container starts are remembered for each image. A
-// remembered error does not cause a second check of the image.
+// maxCheckedFailures limits how many error messages are remembered for each image. A failed container start causes a
+// check of the image for damage. Its error message is remembered so that the same error does not cause another check.
 const maxCheckedFailures = 64
 
 // retryPause is the pause before CheckAfterFailedProgram repeats a check that was aborted.
@@ -27,8 +27,8 @@ const (
 )
 
 // ObserveStart tells the Detector that the container c has started or has failed to start. id identifies the
-// container's image. The Detector learns the directories of the image's layers from c, which may be nil. If a routine
-// check of the image is due, ObserveStart requests the check and does not wait for it.
+// container's image. Unless c is nil, the Detector asks c which directories hold the image's layers. If a routine check
+// of the image is due, ObserveStart requests the check and does not wait for it.
 func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Container, failed bool) {
 	if d == nil {
 		return
@@ -62,10 +62,12 @@ func (d *Detector) ObserveStart(ctx context.Context, id string, c runtime.Contai
 	}
 }
 
-// CheckAfterFailedStart returns the condition of an image after a container has failed to start. failure is the text of
-// the error. CheckAfterFailedStart waits for a new check of the image's layers, and returns Unknown if ctx ends first
-// or if the check is aborted, for example for lack of file descriptors. The check is skipped if the image is known to
-// be damaged, or was already checked completely after the same failure.
+// CheckAfterFailedStart checks an image's layers after a container has failed to start, and returns Intact, Damaged or
+// Unknown. The parameter `failure` is the error message of the failed start.
+//
+// The call waits for the check. It returns Unknown if ctx ends first or the check is aborted, for example for lack of
+// file descriptors. No new check is made if the image is known to be damaged, or was already checked completely after a
+// start that failed with the same message.
 func (d *Detector) CheckAfterFailedStart(ctx context.Context, id, failure string) Condition {
 	if d == nil {
 		return Unknown
@@ -99,9 +101,12 @@ func (d *Detector) CheckAfterFailedStart(ctx context.Context, id, failure string
 	return Intact
 }
 
-// CheckAfterFailedProgram requests a check of an image for damage after a task's program has failed, unless the image
-// has just been checked. The returned function waits for the check and reports whether the image is damaged. The
-// function repeats an aborted check, and returns false if its context ends first.
+// CheckAfterFailedProgram requests a check of an image for damage. Call it after a task's program has failed. It
+// requests no new check if the image has just been checked.
+//
+// The returned function waits for the check and reports whether the image is damaged. If the check cannot read a layer,
+// for example for lack of file descriptors, the returned function retries the check. It returns false if its context
+// ends during the wait.
 func (d *Detector) CheckAfterFailedProgram(id string) (damaged func(context.Context) bool) {
 	if d == nil {
 		return func(context.Context) bool { return false }

@@ -38,21 +38,22 @@ type Layer struct {
 type imageRecord struct {
 	// Name is the image's name in the node's image cache (package cache).
 	Name string `json:"name"`
-	// Aliases lists further names of the image. Docker gives equal images the same id, whatever their source.
+	// Aliases lists further names of the image. One image can have several names, because Docker gives identical images
+	// the same id, even if they were downloaded from different repositories.
 	Aliases []string `json:"aliases,omitempty"`
 	Digest  string   `json:"digest"`
 	// Began and Ended are the times at which the image's download began and ended.
 	Began, Ended time.Time
 	Layers       []Layer `json:"layers"`
 
-	// dirs lists the directories of the image's layers. The Detector learns them from a container that uses the image,
-	// and dirs is nil until then.
+	// dirs lists the directories of the image's layers. It is nil until ObserveStart has read them from a container
+	// that uses the image.
 	dirs []string
 	// routineDue is the earliest time for the next routine check for damage. The first container start after that time
 	// triggers the check.
 	routineDue time.Time
-	// recheckDue is the earliest time at which Detector.CheckAfterFailedProgram requests another check, after a program
-	// has failed.
+	// recheckDue is the earliest time at which the failure of a task's program may trigger another check for damage.
+	// Failures before that time trigger no check.
 	recheckDue time.Time
 	// pending is the check that was requested but has not begun, or nil.
 	pending *check
@@ -62,8 +63,10 @@ type imageRecord struct {
 }
 
 // Detector detects damage to the unpacked layers of the images that this agent has fetched. Its methods are safe for
-// concurrent use. ObserveStart, CheckAfterFailedStart, CheckAfterFailedProgram, IDOf and Layers may be called on a nil
-// Detector, which behaves as if it had no images.
+// concurrent use.
+//
+// A nil Detector behaves as if it had no images, but supports only these methods: ObserveStart, CheckAfterFailedStart,
+// CheckAfterFailedProgram, IDOf and Layers.
 type Detector struct {
 	file *listfile.File
 	log  *slog.Logger
@@ -191,7 +194,8 @@ func (d *Detector) damagedLocked(image *imageRecord) bool {
 	return slices.ContainsFunc(image.dirs, func(dir string) bool { return d.damaged[dir] })
 }
 
-// baselineLocked returns the first measurement of the layer in dir, or nil if there is none.
+// baselineLocked returns the size and checksum that were first recorded for the layer in dir, or nil if none were
+// recorded. Later checksums are compared with that one to detect damage.
 func (d *Detector) baselineLocked(dir string) *Layer {
 	for _, image := range d.images {
 		if i := slices.IndexFunc(image.Layers, func(l Layer) bool { return l.Dir == dir }); i >= 0 {

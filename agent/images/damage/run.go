@@ -14,10 +14,9 @@ const (
 	//
 	//	pause = routinePause + routinePauseFactor * duration of the last check
 	routinePauseFactor = 200
-	// recheckPauseFactor limits how often failed programs cause an extra check of their image
-	// (Detector.CheckAfterFailedProgram):
-	//
-	//	pause = recheckPauseFactor * duration of the last check
+	// recheckPauseFactor limits how often an image is checked for damage because a task's program has failed. After any
+	// check of an image, failures trigger no new check for recheckPauseFactor times as long as that check took. For
+	// example, a check that took 1 s is followed by a pause of 20 s.
 	recheckPauseFactor = 20
 	// freshFor is how long after its download a layer is assumed to be intact. If a layer's first checksum is computed
 	// later than that, it may already include damage. A match with that checksum then does not prove the layer intact.
@@ -38,8 +37,8 @@ type check struct {
 	urgent bool
 	// done is closed when the check has ended, or if the Detector forgets the image before the check begins.
 	done chan struct{}
-	// aborted is true if a layer could not be measured, for example for lack of file descriptors. The check then does
-	// not show that the image is intact. The field may be read after done is closed.
+	// aborted is true if the checksum of a layer could not be computed, for example for lack of file descriptors. The
+	// image may then have damage that the check has missed. Read this field only after done is closed.
 	aborted bool
 }
 
@@ -94,9 +93,9 @@ func (d *Detector) takeRequests() map[*imageRecord]*check {
 	return requests
 }
 
-// checkImage measures an image's layers, and marks each layer as damaged whose checksum differs from its baseline. It
-// reports whether this was the image's first check. If a layer cannot be measured, checkImage returns an error, but
-// still marks the damage that it has found so far.
+// checkImage computes the checksum of each layer of an image. It marks a layer as damaged if the checksum differs from
+// the one that was first recorded for that layer. It reports whether this was the image's first check. If a checksum
+// cannot be computed, checkImage returns an error, but still marks the damage that it has found so far.
 func (d *Detector) checkImage(ctx context.Context, image *imageRecord, urgent bool) (first bool, err error) {
 	began := time.Now()
 	layers, err := d.measureLayers(ctx, image, urgent)
@@ -149,7 +148,8 @@ func (d *Detector) measureLayers(ctx context.Context, image *imageRecord, urgent
 	return layers, nil
 }
 
-// nextRoutineDue returns when the next routine check is due. began is the start of the check that has just ended.
+// nextRoutineDue returns the time of the next routine check for damage. The longer the last check took, the longer the
+// pause. Call it right after a check, with the time at which that check began.
 func nextRoutineDue(began time.Time) time.Time {
 	return time.Now().Add(routinePause + routinePauseFactor*time.Since(began))
 }

@@ -28,8 +28,11 @@ type EnginePull struct {
 	MaxBytes int64
 }
 
-// PullByEngine is like Fetch for a registry that only the engine can reach. The engine reuses any layer that it has,
-// so this path does not keep one owner from running another owner's private layers.
+// PullByEngine is like Fetch, but lets Docker Engine pull the image. It is for a registry that only the engine can
+// reach.
+//
+// Unlike Fetch, it does not protect private layers. The engine reuses any layer that it already has, so one owner can
+// run another owner's private layer.
 func (f *Fetcher) PullByEngine(ctx context.Context, o Order, p EnginePull) (runtime.NodeImage, error) {
 	o.Unpacked = false
 	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.NodeImage, int64, error) {
@@ -103,8 +106,9 @@ func (e *enginePuller) pull(ctx context.Context, name string, p EnginePull, prog
 	return Reword(p.Target, err)
 }
 
-// Reword converts a *runtime.Failure of the engine's own request to a registry into a *registry.Error. Tasks thus get
-// the same messages whether the engine or the agent has made the request. Reword returns other errors unchanged.
+// Reword converts the error that the engine reports when it fails to get an image from a registry. A *runtime.Failure
+// becomes a *registry.Error, and any other error is returned unchanged. A task therefore gets the same message whether
+// the engine or the agent has contacted the registry.
 func Reword(t registry.Target, err error) error {
 	f, ok := errors.AsType[*runtime.Failure](err)
 	if !ok {
@@ -119,7 +123,8 @@ func Reword(t registry.Target, err error) error {
 		return t.NotFound(f.Err)
 	case f.Outcome == task.ImageInvalid:
 		invalid := t.Invalid(f.Reason, f.Err)
-		// The engine reports a corrupt download like a broken image, so assume that a later pull may work.
+		// The engine's error does not tell whether the image itself is broken or only this download was corrupted. So
+		// assume that a later pull may work.
 		invalid.Repairable = true
 		return invalid
 	}

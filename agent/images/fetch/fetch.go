@@ -1,9 +1,12 @@
-// Package fetch downloads images to the node, for containers that either the agent or Docker Engine starts.
+// Package fetch downloads images to the node. It serves both the containers that Docker Engine starts and those that
+// the agent starts without Docker.
 //
-// A source, which is a registry or the cluster's object store, describes the image as a Recipe. The Fetcher waits until
-// its concurrency limit and the free disk space allow another download. It then downloads the layers that the owner
-// lacks, and verifies them. It either unpacks them itself (unpack.go) or loads them into Docker Engine (load.go). The
-// engine pulls an image itself only if the agent can't reach the registry (enginepull.go).
+// An image comes from a registry or from the cluster's object store, and is described by a Recipe. The Fetcher waits
+// until its concurrency limit and the free disk space allow another download. It then downloads and verifies the layers
+// that the node does not yet have for the task's owner. Finally, it either unpacks them (unpack.go) or loads them into
+// Docker Engine (load.go).
+//
+// Docker Engine does the download only if the agent can't reach the registry (enginepull.go).
 package fetch
 
 import (
@@ -43,14 +46,15 @@ type Recipe struct {
 
 // Layer describes one layer of a Recipe.
 type Layer struct {
-	// Wanted identifies the layer on the node. Its field Blob is set only for a layer from the object store.
+	// The embedded Wanted holds the IDs under which the node looks for an existing copy of the layer: a digest of the
+	// layer's files, and the layer's ID in the object store. The second ID is empty for a layer from a registry.
 	unpackstore.Wanted
 	// Copy writes the compressed layer, and retries as long as that may help.
 	Copy func(ctx context.Context, to io.Writer) error
 	// Digest is the digest of the compressed layer, and DiffID is that of the uncompressed one.
 	Digest, DiffID string
-	// Bytes is the compressed size, and Unpacked is the size on the disk. Both may be wrong for a layer from a
-	// registry.
+	// Bytes is the layer's compressed size, and Unpacked is its size on the disk after unpacking. For a layer from a
+	// registry, both may be wrong: Bytes is what the registry claims, and Unpacked is only estimated from Bytes.
 	Bytes, Unpacked int64
 	// Holes is the total size in bytes of the holes in a stored layer's sparse files. If the holes are filled with
 	// zeros, the layer takes Unpacked + Holes bytes on the disk.
@@ -66,14 +70,15 @@ type Order struct {
 	// Caller identifies the credentials with which the image is read. Orders share a download only if they have the
 	// same owner and Caller, so one caller's credentials can't delay or fail another caller's download.
 	Caller string
-	// Task is the task that needs the image, or empty. LastResort means that the task cannot go to another node, so the
-	// download waits for disk space as long as any may be freed.
+	// Task is the task that needs the image, or empty. LastResort is true if that task cannot go to another node. If
+	// the disk is too full, the download then keeps waiting while there is still a chance that space will be freed.
 	Task       task.ID
 	LastResort bool
 }
 
-// Source returns the Recipe of an image. again is true if a layer has just turned out to be corrupt. The source should
-// then prefer other servers.
+// Source is a function that looks up an image. The result holds the image's configuration and says how to download its
+// layers. If a layer from a registry turns out to be corrupt, the function is called once more, with the parameter
+// again set to true. It should then avoid the registry's mirrors, because a mirror may have corrupted the layer.
 type Source func(ctx context.Context, again bool) (Recipe, error)
 
 // Config holds the settings of New.
@@ -128,11 +133,14 @@ func (f *Fetcher) Close() {
 	f.calls.Close()
 }
 
-// Fetch downloads an image and adds it to the Catalog. If Fetch returns early, for example because ctx is cancelled,
-// the download continues in the background until the latest deadline of the callers that have asked for it.
+// Fetch downloads an image and adds it to the Catalog. It calls the function source to learn the image's configuration
+// and layers. If Fetch returns early, for example because ctx is cancelled, the download continues in the background.
+// It runs until the deadlines of all callers that asked for the image have passed.
 //
-// The error comes from the Source, from ctx, from the engine or from package disk, or it wraps ErrBadConfig,
-// unpack.ErrInvalid or unpack.ErrTooLarge. A *runtime.Failure means that the engine has refused the image.
+// The possible errors are:
+//   - a *runtime.Failure if the engine has refused the image
+//   - an error that wraps ErrBadConfig, unpack.ErrInvalid or unpack.ErrTooLarge
+//   - an error from the function source, from ctx, from the engine or from package disk
 func (f *Fetcher) Fetch(ctx context.Context, o Order, source Source) (runtime.NodeImage, error) {
 	return f.share(ctx, o, func(ctx context.Context, job *Job) (runtime.NodeImage, int64, error) {
 		image, bytes, err := f.try(ctx, o, job, source, false)
@@ -150,8 +158,9 @@ func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, aga
 	if err != nil {
 		return runtime.NodeImage{}, 0, err
 	}
-	// A stored image may have been saved from a container on this node. If the engine still has that container's base
-	// image, the base image's layers need not be downloaded.
+	// The wanted image may be a stored image that was made by saving the files of a container on this node. Its bottom
+	// layers then come from the image that the container ran. If the engine still has that base image, those layers
+	// need not be downloaded.
 	var base runtime.Origin
 	if o.Repository() == "" {
 		base = f.cfg.Unpacked.Bases.FindShared(o.Owner, r.contents())
@@ -162,7 +171,8 @@ func (f *Fetcher) try(ctx context.Context, o Order, job *Job, source Source, aga
 	return f.loader.fetch(ctx, o, job, r, base)
 }
 
-// share runs get, unless it already runs for an equal Order. get returns the image and the number of downloaded bytes.
+// share downloads an image by calling get, which returns the image and the number of downloaded bytes. If a download
+// for an equal Order is already running, share waits for its result instead.
 func (f *Fetcher) share(ctx context.Context, o Order,
 	get func(context.Context, *Job) (runtime.NodeImage, int64, error)) (runtime.NodeImage, error) {
 	key := callKey{name: o.Name, owner: o.Owner, caller: o.Caller, unpacked: o.Unpacked}
@@ -203,13 +213,15 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// source returns the layer as package unpack reads it. The downloaded bytes are added to arrived.
+// source returns an unpack.Source that downloads the layer and says how to verify it. The counter arrived counts the
+// downloaded bytes.
 //
-// A stored layer is verified by Digest, because the control nodes have checked that the compressed layer holds the
-// right files. A registry is not trusted in that way, so its layer is verified by DiffID, after decompression.
+// A layer of a stored image is verified by the digest of its compressed form (Digest). That is enough, because the
+// control nodes have checked that it holds the right files. Nobody has checked that for a layer from a registry, so it
+// is verified by the digest of its uncompressed form (DiffID).
 //
-// If checkDigest is set, a registry's layer is also verified by Digest. That costs time, but shows whether the server
-// has sent wrong bytes or the image itself is broken.
+// If checkDigest is true, a layer from a registry is verified by both digests. That takes longer, but distinguishes a
+// corrupted download from an image that is itself broken.
 func (l Layer) source(arrived *counter, checkDigest bool) unpack.Source {
 	s := unpack.Source{Copy: func(ctx context.Context, to io.Writer) error {
 		return l.Copy(ctx, io.MultiWriter(to, arrived))

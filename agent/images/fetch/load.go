@@ -14,23 +14,28 @@ import (
 	"ecs/proto/api"
 )
 
-// These constants say how long Docker may continue to load an image. loadGrace counts from the cancellation of the
-// download, and stopGrace from the moment when the agent is told to stop. The agent avoids cancelling the request to
-// Docker, because that can leave files behind (see loader.send).
+// loadGrace and stopGrace are how long the agent lets Docker finish a request to load an image that is no longer
+// wanted. After that time, the agent cancels the request. Cancelling is a last resort, because Docker may then leave
+// files behind (see loader.send).
+//   - loadGrace starts when the image's download is cancelled.
+//   - stopGrace starts when the agent is told to stop.
 const loadGrace, stopGrace = 10 * time.Minute, 5 * time.Second
 
 // loader downloads images and loads them into Docker Engine, for containers that the engine starts. Its methods are
 // safe for concurrent use.
 //
-// If an archive names a layer that the engine already has, the engine uses its own copy without reading the archive's.
-// An owner could thus get another owner's private layer just by naming its digest. So the loader itself verifies each
-// layer that is new to the owner, and writes the end of the archive only after that.
+// The loader streams each image to the engine as a tar archive. If the engine already has a layer with the same digest,
+// it uses that layer and ignores the archive's copy. An owner could thus get another owner's private layer just by
+// knowing its digest. To prevent this, the loader itself verifies each layer that is new to the owner. Until then it
+// holds back the end of the archive, without which the engine cannot create the image.
 type loader struct {
 	limits
 	cfg Config
-	// tags has a lock for each tag, which is held while the engine creates the image.
+	// tags has one lock for each image tag. A download holds the lock while the engine creates the image with that tag,
+	// so that two downloads of the same image do not both create it.
 	tags *shares.Turns
-	// aborted is the parent context of the requests to the engine. abort cancels it when the agent stops.
+	// aborted is the parent context of all requests to the engine. When the agent stops, it gives these requests a few
+	// seconds (stopGrace) to finish, and then cancels the context by calling l.abort.
 	aborted context.Context
 	abort   context.CancelFunc
 }
@@ -41,8 +46,9 @@ func newLoader(cfg Config, shared limits) *loader {
 	return l
 }
 
-// errOvertaken stops the writing of an archive after all its layers have been verified. It means that a download for
-// another owner has loaded the same image in the meantime.
+// errOvertaken means that a download for another owner has loaded the same image into the engine first. The loader
+// checks for this only after it has verified all layers. It then leaves its own archive unfinished, so that the image
+// is not loaded twice.
 var errOvertaken = errors.New("the engine already has the image")
 
 var errWouldFill = errors.New("this node's Docker Engine would fill the holes of the image's sparse files")
@@ -52,8 +58,9 @@ type refusedError struct{ error }
 
 func (e refusedError) Unwrap() error { return e.error }
 
-// fetch loads an image into the engine. It returns the image and the number of downloaded bytes. If a stored image was
-// built on a base image that the engine already has, base lists the layers that the two images share.
+// fetch loads an image into the engine. It returns the image and the number of downloaded bytes. A stored image may
+// have been built on top of another image that the engine already has. In that case, base.DiffIDs lists the layers that
+// the two images share, and these are not downloaded again.
 func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base runtime.Origin) (
 	image runtime.NodeImage, fetched int64, _ error) {
 	engine, err := l.cfg.Engine.PullSettings(ctx)
@@ -83,15 +90,15 @@ func (l *loader) fetch(ctx context.Context, o Order, job *Job, r Recipe, base ru
 	began := time.Now()
 	load := l.begin(ctx, o, r, base, engine.LayerDirs != "")
 	if load.Reuse.Layers > 0 && load.Reuse.Layers >= len(r.Layers)-1 {
-		// Let the owner's other images with the same lowest layer start loading now. They wait in order to reuse this
-		// image's layers. But the engine already has all of those except perhaps the top one, which images rarely
-		// share.
+		// Release the lock early. The owner's other images with the same lowest layer are waiting for it, so that they
+		// can reuse this image's layers. They would gain little by waiting longer: at most the top layer is still
+		// missing from the engine, and images rarely share their top layer.
 		unlockBase()
 	}
 	a := &archive{recipe: r, load: load, noZstd: engine.NoZstd, layerDirs: engine.LayerDirs}
-	// Several owners may download the same image at once, so that a problem with one owner's credentials delays nobody
-	// else. Only the download that finishes first creates the image in the engine, because a second load would replace
-	// that image.
+	// Several owners may download the same image at once, so that a problem with one owner's credentials does not delay
+	// the other owners. Only the download that finishes first may create the image in the engine. The later ones stop
+	// short of that step, because they would replace the first one's image.
 	unlockTag := func() {}
 	defer func() { unlockTag() }()
 	a.mayComplete = func(ctx context.Context) error {
@@ -175,15 +182,16 @@ func (l *loader) reserveAndSend(ctx context.Context, o Order, job *Job, a *archi
 		total += layer.Bytes
 		needed += layer.Unpacked
 		if !a.needsStub(layer) {
-			// This layer needs extra disk space for two reasons. The engine writes out the holes of sparse files as
-			// zeros. It also keeps the archive at least until it has unpacked the layers.
+			// Besides the layer's unpacked files, two more things take disk space. The engine fills the holes of sparse
+			// files with zeros. It also keeps the layer's archive at least until it has unpacked the image's layers.
 			needed += layer.Holes + a.describe(layer).Size
 			filled += layer.Holes
 		}
 	}
 	if filled > api.MaxImageBytes {
-		// The leader does not send such an image to a node that fills the holes of sparse files. But the engine's
-		// settings may have changed since the agent registered with the leader.
+		// Writing the holes of this image's sparse files as zeros would exceed the size limit for images. The leader
+		// avoids nodes whose engine would do that, but the engine's settings may have changed since this agent
+		// registered.
 		return errWouldFill
 	}
 	job.meter.Store(new(func() (int64, int64) { return min(a.arrived.Load(), total), total }))
@@ -198,11 +206,12 @@ func (l *loader) reserveAndSend(ctx context.Context, o Order, job *Job, a *archi
 	})
 }
 
-// send streams an archive to the engine. The caller must already have reserved the disk space.
+// send streams an image's archive to the engine. The caller must already have reserved the disk space.
 //
-// If the download fails or is cancelled, send truncates the archive, so that the engine rejects it. send cancels the
-// request to the engine only as a last resort, because Docker's containerd image store keeps the files of a cancelled
-// request for 24 hours, and pruning does not free them.
+// If the download fails or is cancelled, send ends the stream early, so that the engine rejects the incomplete archive.
+// send avoids cancelling its request to the engine, because Docker's containerd image store keeps the files of a
+// cancelled request for 24 hours, and pruning does not free them. The request is cancelled only if it still runs 10
+// minutes (loadGrace) after the download was cancelled, or if the agent is stopping.
 func (l *loader) send(download context.Context, a *archive) error {
 	ctx, cancel := context.WithCancel(l.aborted)
 	defer cancel()
@@ -215,7 +224,8 @@ func (l *loader) send(download context.Context, a *archive) error {
 	go func() {
 		err := a.write(writing, to)
 		if writing.Err() != nil || errors.Is(err, io.ErrClosedPipe) {
-			// The engine has stopped reading, or the download was cancelled. send returns the engine's error instead.
+			// The write has stopped because the engine stopped reading or the download was cancelled. Drop its error,
+			// so that the caller gets the engine's error instead.
 			err = nil
 		}
 		written <- err

@@ -22,11 +22,12 @@ var errMustWait = errors.New("the download has to wait for disk space")
 // the number of bytes that the image needs, and written is how many of them are already on the disk.
 type downloadFunc func(ctx context.Context, needSpace func(total, written int64)) error
 
-// fixed returns a constant estimate for space.run. Use it if a failed download leaves no layers behind, so that every
-// try needs the same disk space.
+// fixed returns a function that always gives the same estimate of the disk space that a download needs. Pass it to
+// space.run if a failed download keeps none of its layers, because a retry then needs as much space as the first try.
 func fixed(bytes int64) func() int64 { return func() int64 { return bytes } }
 
-// space reserves disk space for image downloads and runs them. Its methods are safe for concurrent use.
+// A space runs image downloads, and reserves disk space for each download before starting it. Its methods are safe for
+// concurrent use.
 type space struct {
 	disk *disk.Manager
 }
@@ -56,9 +57,9 @@ func (d space) run(ctx context.Context, q Order, estimate func() int64, do downl
 			bytes = estimate()
 			request.Need = disk.Amount{Bytes: bytes}
 		case !request.Overflowed || overflow.Shared:
-			// The disk has filled up for the first time, or while other downloads were running. Unused images or the
-			// other downloads may be the cause, so request.Need is not necessarily too low. Try again without raising
-			// it.
+			// Retry with the same reservation, because it may have been large enough. Other downloads may have taken
+			// the space. Or, if this was the first overflow, it may be enough that the disk manager removes all unused
+			// images before the retry.
 		case overflow.Resource == disk.Inodes:
 			request.Need.Inodes = available.Inodes*3/2 + 1
 		default:
@@ -70,8 +71,9 @@ func (d space) run(ctx context.Context, q Order, estimate func() int64, do downl
 	return disk.ErrNoSpace
 }
 
-// try reserves disk space and runs the download function do once. available is the largest reservation that would have
-// been possible. If do reports that the image is larger than expected, try raises request.Need.
+// try reserves disk space, and then calls do() once to download the image. If the image turns out to need more bytes
+// than request.Need, try raises both request.Need and the reservation. The result available is the most disk space that
+// try could have reserved.
 func (d space) try(ctx context.Context, request *disk.Request, do downloadFunc) (available disk.Amount, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -27,9 +27,9 @@ const (
 	// smallLayer is the compressed size in bytes up to which a layer's download time is mostly network latency. If all
 	// missing layers are that small, maxWorkers of them are downloaded at once.
 	smallLayer = 1 << 20
-	// maxBasePathBytes limits the total length of the paths of the base layers that an image reuses from Docker. The
-	// paths go into mount options, which must fit into one memory page. If they are longer, the image reuses none of
-	// Docker's layers.
+	// maxBasePathBytes limits the total length of the directory paths of the layers that an image reuses from Docker.
+	// The paths go into the overlayfs mount options, which must fit into one memory page. If the paths exceed this
+	// limit, the image reuses none of Docker's layers.
 	maxBasePathBytes = 2000
 )
 
@@ -189,8 +189,8 @@ type imageConfig struct {
 	} `json:"rootfs"`
 }
 
-// recordOf returns the record under which package unpackstore saves an image. The record assumes that the agent unpacks
-// every layer itself, and reuses none of Docker's.
+// recordOf builds the description of an image that package unpackstore saves as a JSON file. The result assumes that
+// the agent unpacks every layer itself. To reuse layers that Docker already has, the caller must adjust the result.
 func recordOf(o Order, r Recipe) (record unpackstore.Record, _ error) {
 	var c imageConfig
 	if err := json.Unmarshal(r.Config, &c); err != nil {

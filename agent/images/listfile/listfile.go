@@ -31,8 +31,8 @@ func New(path string, log *slog.Logger) *File { return &File{path: path, log: lo
 func (f *File) Wait() { f.writing.Wait() }
 
 // Read returns the map that is stored in f, or an empty map if the file is missing or can't be read. If the file exists
-// but can't be read, Read logs a warning. The warning includes consequence, which tells the operator what happens
-// without the file's content.
+// but can't be read, Read logs a warning. The parameter consequence is a text for that warning, which tells the
+// operator what happens without the file's content.
 func Read[K ~string, V any](f *File, consequence string) map[K]V {
 	var list map[K]V
 	text, err := os.ReadFile(f.path)
@@ -48,8 +48,9 @@ func Read[K ~string, V any](f *File, consequence string) map[K]V {
 	return list
 }
 
-// Write replaces the file's content with list. It holds lock while it encodes list, but not while it writes the file.
-// It logs a failure, and then returns false.
+// Write encodes the given list as JSON, and replaces the file's content with it. The given lock protects the list, so
+// Write holds that lock while encoding, but not while writing the file. On failure, Write logs a warning and returns
+// false.
 func (f *File) Write(lock sync.Locker, list any) (ok bool) {
 	if f.path == "" {
 		return true

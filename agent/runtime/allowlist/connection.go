@@ -92,11 +92,12 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// refuseUnnamed refuses a connection on which the program has sent no host name, and adds the address to the task's
-// refused hosts. noRequest is true if the program has sent no ClientHello or no complete HTTP header.
+// refuseUnnamed refuses a connection on which the program has sent no host name. It adds the destination IP address and
+// port to the task's list of refused hosts. noRequest is true if the program has not even sent a TLS ClientHello or a
+// complete HTTP header.
 //
-// Browsers open connections in advance and may never use them. So if noRequest is true and the address belongs to an
-// allowed host, refuseUnnamed only returns io.EOF.
+// There is one exception, because browsers open connections in advance and may never use them. If noRequest is true and
+// the IP address belongs to an allowed host, refuseUnnamed records nothing and returns io.EOF.
 func (c *connection) refuseUnnamed(noRequest bool) error {
 	switch {
 	case noRequest && c.dnsCache.nameOf(c.to) != "":
@@ -119,8 +120,9 @@ func (c *connection) sendHTTP(ctx context.Context) error {
 		case err == nil:
 			err = c.sendRequest(ctx, req, from)
 			if errors.Is(err, errAmbiguous) {
-				// The request's body is malformed. The host may already be responding to the headers, so the program
-				// gets a reset instead of an error response.
+				// The request's body is malformed. Record the refusal, but send no error response, because the host
+				// already has the request's headers and may be responding. The program's connection is reset after this
+				// function returns.
 				_ = c.policy.refuse(req.name, task.HostBadRequest)
 			}
 		case errors.Is(err, errAmbiguous):
@@ -184,8 +186,9 @@ func (c *connection) sendWebSocket(req *request, from *lineReader) error {
 	return err
 }
 
-// closeUpstream closes the agent's connection to the current host, if there is one. It throttles the task as much as a
-// new connection would. Otherwise a program could bypass connectionRate by sending requests for many different hosts
+// closeUpstream closes the agent's connection to the current host, if there is one. Each close counts against the
+// task's rate limit for parsing, and may have to wait. The cost is chosen to allow connectionRate (200) closes per
+// second. Otherwise a program could bypass the limit on new connections, by sending requests for many different hosts
 // over one connection.
 func (c *connection) closeUpstream() (err error) {
 	if c.upstream != nil {

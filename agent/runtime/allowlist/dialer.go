@@ -38,8 +38,9 @@ type dialer struct {
 	handshakes    *rate.Limiter
 }
 
-// throttle waits until the rate limits of the task and of its owner both allow the given number of parsing steps (see
-// parseStepRate).
+// throttle limits how fast the proxy parses a task's traffic. It waits until the rate limits of both the task and its
+// owner allow the given number of steps. A step is a small unit of parsing work, such as reading one line of HTTP or
+// one TLS record (see parseStepRate).
 func (d *dialer) throttle(ctx context.Context, steps int) error {
 	if err := d.steps.WaitN(ctx, steps); err != nil {
 		return err
@@ -47,9 +48,9 @@ func (d *dialer) throttle(ctx context.Context, steps int) error {
 	return d.service.limiters.awaitSteps(ctx, d.owner, steps)
 }
 
-// chargeResponseSteps counts steps of parsing a host's response against the task's rate limit for responses. If the
-// limit is reached, it returns an error instead of waiting, so that it never slows a download. The proxy then forwards
-// the rest of the host's data without parsing it.
+// chargeResponseSteps applies the task's rate limit on the work of parsing responses. The work is measured in steps,
+// and one line of HTTP is about one step. If the given steps exceed the limit, it returns an error instead of waiting,
+// so that it never slows a download. The proxy then forwards the rest of the host's data without parsing it.
 func (d *dialer) chargeResponseSteps(steps int) error {
 	if !d.responseSteps.AllowN(time.Now(), steps) {
 		return errCannotSwitchHost
@@ -70,9 +71,10 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	case hostlist.IsWebPort(t.at.Port()):
 		all, err = d.dnsCache.resolve(ctx, t.name)
 	default:
-		// On ports other than 80 and 443, dialedIP can be trusted. The program sends no host name there, so t.name is
-		// known only because one of the agent's own lookups has returned dialedIP for that name. The agent dials
-		// dialedIP even if the name no longer resolves to it, because that is the server that the program wants.
+		// On ports other than 80 and 443, the proxy reads no host name from the traffic. It has found t.name by looking
+		// up dialedIP in the agent's DNS cache. So the agent itself has once resolved t.name to dialedIP, and the
+		// address can be trusted. The agent dials it even if the name no longer resolves to it, because that is the
+		// server that the program wants.
 		all = d.dnsCache.cached(t.name).addresses
 		if !slices.Contains(all, dialedIP) {
 			return []netip.Addr{dialedIP}, nil
@@ -82,7 +84,8 @@ func (d *dialer) addressesOf(ctx context.Context, t target) (all []netip.Addr, e
 	return slices.Concat(all[first:], all[:first]), err
 }
 
-// connect opens a connection to the target on behalf of programConn, if the allowlist allows it.
+// connect opens a connection to the target t, if the allowlist allows it. programConn is the connection from the task's
+// program to the proxy. If the program gives up on that connection, connect stops dialing.
 func (d *dialer) connect(ctx context.Context, programConn *side, t target) (*upstream, error) {
 	addresses, err := d.addressesOf(ctx, t)
 	if err != nil {
@@ -91,11 +94,11 @@ func (d *dialer) connect(ctx context.Context, programConn *side, t target) (*ups
 	return d.dialFirst(ctx, programConn, t, addresses)
 }
 
-// connectByName connects to the host of a TLS connection that the agent decrypts, once the rate limits allow another
-// handshake. It differs from connect in two ways:
+// connectByName connects to the remote host for a TLS connection that the agent decrypts. It first waits until the rate
+// limits allow another TLS handshake. It differs from connect in two ways:
 //   - It always looks up the host name, and ignores the IP address that the program has dialed.
-//   - It does not require the allowlist to allow the host by name. An entry that allows the host's IP address, such as
-//     "*", is enough. Each address is still checked against the allowlist when it is dialed.
+//   - The host name need not be on the allowlist. It is enough that the host's IP address is allowed, by a
+//     subnet or by the entry "*". The allowlist is still checked before each address is dialed.
 func (d *dialer) connectByName(ctx context.Context, programConn *side, t target) (*upstream, error) {
 	addresses, err := d.dnsCache.resolve(ctx, t.name)
 	if err == nil {

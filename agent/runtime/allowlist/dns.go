@@ -128,8 +128,8 @@ func (s *nameServer) find(ctx context.Context, q dns.Question) ([]dns.ResourceBo
 		return []dns.ResourceBody{&dns.AResource{A: listenAddr.Addr().As4()}}, dns.RCodeSuccess
 	}
 	if !s.policy.current().Resolves(name) {
-		// SRV queries such as _http._tcp.HOST are not listed among the task's refused hosts. apt makes such a query
-		// before it asks for a host's address, and works without the result.
+		// Record the name among the task's refused hosts, unless this is an SRV query for _http._tcp.HOST or
+		// _https._tcp.HOST. apt makes such a query before it asks for a host's address, and works without the result.
 		isWebService := strings.HasPrefix(name, "_http._tcp.") || strings.HasPrefix(name, "_https._tcp.")
 		if !isWebService || q.Type != dns.TypeSRV {
 			_ = s.policy.refuse(name, task.HostNotListed)

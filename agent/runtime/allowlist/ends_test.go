@@ -37,9 +37,9 @@ func TestAResetThatAWriteHasMetDoesNotArriveAsTheEnd(t *testing.T) {
 		ends[first].SetLinger(0)
 		ends[first].Close()
 		if _, err := ends[1-first].Write([]byte("ack")); err != nil {
-			// Skip this round, because the reset from the Close above has arrived before the write. Normally the full
-			// socket buffers keep the proxy from passing the reset on so early. On a busy machine, fill may return
-			// before they are full.
+			// Skip this round, because the write has come too late. The test needs it to succeed before the proxy
+			// forwards the TCP reset that Close has sent. The full socket buffers normally delay the reset long enough,
+			// but on a busy machine fill may return before they are full.
 			continue
 		}
 		if n, err := io.Copy(io.Discard, ends[1-first]); err == nil || os.IsTimeout(err) || n < sent {

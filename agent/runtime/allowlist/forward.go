@@ -124,8 +124,8 @@ func (f *forwarder) forward(w http.ResponseWriter, r *http.Request, headers map[
 			p.Out.URL = urlAt(f.name, p.In)
 			p.Out.Host = f.name
 			// ReverseProxy has removed the program's Forwarded and X-Forwarded-* headers. X-Forwarded-For is harmless,
-			// so it is restored. X-Forwarded-Host and Forwarded stay removed, because they could direct the request and
-			// its secret to another host.
+			// so it is restored. X-Forwarded-Host and Forwarded stay removed. They could make the server route the
+			// request to another host, which would then receive the secret headers that are added below.
 			if from, ok := p.In.Header["X-Forwarded-For"]; ok {
 				p.Out.Header["X-Forwarded-For"] = from
 			}
@@ -163,10 +163,11 @@ func urlAt(host string, r *http.Request) *url.URL {
 	return u
 }
 
-// recordBadRequest lists the host among the task's refused hosts, because a request for that host was refused.
+// recordBadRequest records that the proxy has rejected an HTTP request, for example because of a forbidden method or a
+// wrong Host header. It adds the connection's host to the task's list of refused hosts.
 func (f *forwarder) recordBadRequest() {
-	// Once f.lifetime has ended, the agent stops reading. net/http then treats a half-read request as malformed, which
-	// is not the program's fault.
+	// Record nothing if the agent is closing the connection (f.lifetime has ended). The agent then stops reading, and
+	// net/http reports a half-read request as malformed. That is not the program's fault.
 	if f.lifetime.Err() == nil {
 		_ = f.policy.refuse(f.name, task.HostBadRequest)
 	}

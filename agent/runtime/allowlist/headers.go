@@ -34,8 +34,9 @@ type headerTable struct {
 	passthrough map[*side]string
 }
 
-// newHeaderTable returns an empty table. Connections to the given hosts wait until the leader has sent the headers. If
-// hosts is nil, connections to all hosts wait.
+// newHeaderTable returns an empty table for the secret headers that the agent adds to a task's HTTPS requests. Until
+// the leader has sent these headers, the task's connections to the given hosts wait. If hosts is nil, its connections
+// to all hosts wait.
 func newHeaderTable(hosts []string) *headerTable {
 	t := &headerTable{arrived: make(chan struct{}), passthrough: map[*side]string{}}
 	if hosts != nil {
@@ -47,8 +48,9 @@ func newHeaderTable(hosts []string) *headerTable {
 	return t
 }
 
-// replace installs a new set of secret headers. It resets the passthrough connections to hosts that now need headers,
-// because their requests would silently go out without the headers.
+// replace installs a new set of secret headers. A host may now need headers although the program already has a TLS
+// connection to it that the agent does not decrypt. The agent cannot add headers to the requests on that connection, so
+// replace resets it. Otherwise the requests would silently go out without the headers.
 func (t *headerTable) replace(h *task.Headers) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,8 +110,9 @@ func (t *headerTable) shouldIntercept(ctx context.Context, name string, programC
 	needed := t.needsHeadersLocked(name)
 	t.mu.Unlock()
 	if needed {
-		// A timeout needs no handling here. The task's CA key arrives together with the headers, and
-		// connection.intercept refuses the connection if that key is missing.
+		// The error is ignored. After a timeout, the headers are still missing, and so is the task's CA key, which
+		// arrives with them. This function then returns true, and connection.intercept refuses the connection because
+		// it has no CA key.
 		_ = wait.Either(ctx, headersTimeout, t.arrived, nil)
 	}
 	t.mu.Lock()

@@ -209,9 +209,9 @@ func TestChangesHoldOnOpenConnections(t *testing.T) {
 		w.wantDials(web)
 
 		missing := &task.Headers{Sum: []byte("second"), ByHost: map[string]task.HostHeaders{"good.test": {Missing: "it is gone"}}}
-		// After the cluster is restored from a backup, the leader cannot be sure which agent runs an attempt. To keep
-		// the secret header values from reaching the wrong agent, it sends only their hash (Sum). Here the hash matches
-		// the values that the agent already has, so the agent keeps using them.
+		// Send only the hash of the secret header values (Sum), without the values. The hash matches the values that
+		// the agent already has, so the agent must keep using them. A real leader sends only the hash after a restore
+		// from a backup, because it then cannot be sure that this agent really runs the attempt.
 		must(0, b.SetHeaders(missing))
 		wantIn(t, answer(c.Get("https://good.test/")), "[second]")
 		missing.Sum = nil

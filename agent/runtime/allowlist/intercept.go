@@ -20,12 +20,14 @@ import (
 const (
 	// idleTimeout is how long a connection that the agent decrypts may stay open without a request.
 	idleTimeout = 5 * time.Minute
-	// maxFreeReads is roughly how many free reads a connection can save up. A free read does not count towards the
-	// task's rate limit. A connection earns one for each KiB written to it (see the type metered).
+	// maxFreeReads is roughly how many credits a connection can save up. Each KiB that is written to the connection
+	// earns one credit. Each credit exempts one read from the task's rate limit, so that the HTTP/2 acknowledgements
+	// during a download don't use up that limit.
 	maxFreeReads = 256
 )
 
-// These sizes in bytes keep the HTTP/2 buffers of one connection near the agent's budget, connectionMemory.
+// These sizes are in bytes. They are chosen so that the HTTP/2 buffers of one connection add up to about 1 MiB, the
+// memory that the agent budgets for each connection (connectionMemory).
 const (
 	// http2Frame is the maximum size of an HTTP/2 frame.
 	http2Frame = 16 << 10
@@ -145,11 +147,12 @@ func (l *singleConnListener) Accept() (net.Conn, error) {
 func (l *singleConnListener) Addr() net.Addr { return l.conn.LocalAddr() }
 func (l *singleConnListener) Close() error   { return nil }
 
-// metered is a connection whose reads count towards the task's rate limit for parsing (see parseStepRate). A read costs
-// just one step, because it returns at most one TLS record or one HTTP/2 frame.
+// metered is a connection whose reads are rate-limited, to limit the CPU time that the agent spends on parsing a task's
+// traffic. The limit counts units of parsing work, called steps (see parseStepRate). Each read counts as one step,
+// whatever its size. On the program's connection, a read returns at most one TLS record or one HTTP/2 frame.
 //
-// Each KiB that is written to the connection earns one free read. Without the free reads, the acknowledgements that an
-// HTTP/2 client sends during a download would use up the limit.
+// For each KiB written to the connection, one later read is not counted. Otherwise the acknowledgements that an HTTP/2
+// client sends during a download would use up the limit.
 type metered struct {
 	net.Conn
 	throttle  throttleFunc
@@ -190,8 +193,10 @@ func (m *metered) Close() error {
 }
 
 // replayed wraps a program's connection from which the agent has already read some bytes. Read returns those bytes
-// again before it returns new data. Close ends the reading and writing but leaves the socket open. Closing the socket
-// could discard the last bytes of a response before they were sent.
+// again before it returns new data.
+//
+// Close sends an EOF to the program and makes all further reads and writes fail, but leaves the socket open. Closing
+// the socket could reset the connection, which would discard the unsent end of a response.
 type replayed struct {
 	*side
 	from io.Reader

@@ -51,10 +51,11 @@ func poolsOfMachine() pools {
 	}
 }
 
-// pool divides the slots of a limited resource, such as connections, among the tasks of a node. Two rules leave some
-// slots for the next task and for the next owner:
-//   - A task may take at most half of the slots that other tasks have left free.
-//   - An owner's tasks may together take at most three quarters of the slots that other owners have left free.
+// pool divides the slots of a limited resource, such as connections, among the tasks of a node. Two rules keep some
+// slots free for the next task and for the next owner:
+//   - A task may hold at most half of the slots that other tasks do not hold. If other tasks hold 20 of 100
+//     slots, it may hold 40.
+//   - An owner's tasks may together hold at most three quarters of the slots that other owners do not hold.
 type pool struct {
 	perTask int
 

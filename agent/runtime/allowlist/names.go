@@ -111,9 +111,10 @@ func (n *dnsCache) lookUp(ctx context.Context, name string) (permitted []netip.A
 }
 
 func (n *dnsCache) store(name string, r lookupResult) {
-	// If an address already has maxNamesOfAddress names, a new name replaces the oldest only if the new name is allowed
-	// on a port other than 80 and 443. Such names take priority because traffic on those ports carries no host name, so
-	// the proxy can find the name only in n.byAddress.
+	// The cache remembers up to maxNamesOfAddress host names for each IP address. When that list is full, a new name
+	// replaces the oldest only if the allowlist allows the new name on a port other than 80 and 443. Such names take
+	// priority because the proxy can find them only by IP address. On ports 80 and 443, it reads the host name from the
+	// traffic itself.
 	allowedBeyondWeb := n.policy.current().AllowsBeyondWeb(name)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -23,9 +23,9 @@ import (
 // These addresses must be the same in every release. After a restart or an upgrade, the agent takes over running
 // containers that were set up with them.
 var (
-	// listenAddr is the address of the agent's DNS socket and TCP listener in the container. Programs send DNS queries
-	// there by default. The TCP listener receives all outgoing connections, and shares the port number so that the
-	// agent occupies no other port in the container.
+	// listenAddr is the address of the agent's two sockets in the container. The UDP socket receives DNS queries, which
+	// programs send to this address by default. The TCP listener receives all outgoing connections. It also uses port
+	// 53, so that the agent occupies no other port in the container.
 	listenAddr = netip.MustParseAddrPort("127.0.0.1:53")
 	// taskAddress is the source address of a task's connections. The container needs an address besides 127.0.0.1, or
 	// else getaddrinfo may assume that IPv4 is unavailable. RFC 7335 reserves 192.0.0.2 for use inside a host.
@@ -107,8 +107,8 @@ func Probe() error {
 			return err
 		}
 		defer s.Close()
-		// The socket must be created in the new namespace, which only the calling thread has entered. Dialing a single
-		// IP address ensures that, because Go then creates the socket on the calling thread.
+		// Only this thread is in the new network namespace, so this thread must create the socket. Go does that when it
+		// dials a single IP address. For a host name, it might dial from other goroutines, which run on other threads.
 		conn, err := net.DialTimeout("tcp4", "192.0.2.1:443", 5*time.Second)
 		if err != nil {
 			return fmt.Errorf("the kernel does not redirect connections: %w", err)

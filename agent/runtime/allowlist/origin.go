@@ -28,7 +28,8 @@ type origin struct {
 
 	// protocols lists the HTTP versions (as TLS ALPN names) that both the program and the agent support.
 	protocols []string
-	// firstConn holds the TLS connection that negotiate has set up, until dialTLS takes it for the first request.
+	// firstConn holds the first TLS connection to the host, which is opened in advance to learn the host's HTTP
+	// version. The first request takes the connection from here, and firstConn is nil afterwards.
 	firstConn atomic.Pointer[tls.Conn]
 }
 
@@ -70,8 +71,10 @@ func (o *origin) connect() (_ net.Conn, err error) {
 }
 
 // takeConnectionSlot counts a new connection to the host, or a new HTTP/2 stream, against the task's connection limit.
-// It fails if the limit is reached. One connection and one stream at a time are free. freeInUse is the flag for the
-// kind that the caller needs: &o.freeConnInUse or &o.freeStreamInUse.
+// It fails if the limit is reached.
+//
+// One connection and one stream at a time are exempt from the limit. freeInUse points to the flag that says whether the
+// exemption is taken. Pass &o.freeConnInUse for a connection, and &o.freeStreamInUse for a stream.
 func (o *origin) takeConnectionSlot(freeInUse *atomic.Bool) (release func(), _ error) {
 	switch {
 	case freeInUse.CompareAndSwap(false, true):

@@ -28,11 +28,11 @@ var outages = []task.HostRefusal{
 
 func (r Refusal) isOutage() bool { return slices.Contains(outages, r.Reason) }
 
-// trackPending registers the start of a DNS lookup or a dial for host. The caller must pass the result to end. If the
-// result is a failure, end adds the host to the task's refused hosts.
+// trackPending records that a DNS lookup or a dial for host has begun. The caller must call the returned function with
+// the error of that operation, or with nil. A failure adds the host to the task's list of refused hosts.
 //
-// After overdueAfter without a result, the host is reported with overdueReason. That report stays if the lookup or dial
-// is then cancelled.
+// If the operation takes longer than 500 ms (overdueAfter), the list already shows the host, with overdueReason as the
+// reason. That entry disappears if the operation then succeeds, but stays if it is cancelled.
 func (p *policy) trackPending(host string, overdueReason task.HostRefusal) (end func(error)) {
 	provisional := &Refusal{host, overdueReason, time.Now().Add(overdueAfter).UTC()}
 	p.mu.Lock()
@@ -72,7 +72,8 @@ func (p *policy) refusedHosts() []Refusal {
 	return kept
 }
 
-// outageOf returns the reason to record for the error of a lookup or a dial.
+// outageOf classifies the error of a failed DNS lookup or connection attempt. The result is shown as the reason in the
+// task's list of refused hosts.
 func outageOf(err error) task.HostRefusal {
 	switch {
 	case isNotFound(err):

@@ -39,8 +39,8 @@ const (
 
 func newPipeline() *pipeline { return &pipeline{decided: make(chan struct{})} }
 
-// update calls change with the lock held, and returns the resulting state. If the state is already final (canSwitch or
-// pinned), update returns it without calling change.
+// update runs the given function with the lock held, and then recomputes and returns the pipeline's state. The states
+// canSwitch and pinned are final. In those states, update only returns the state and does not run the function.
 func (p *pipeline) update(change func()) pipelineState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,8 +65,9 @@ func (p *pipeline) expect(req *request) {
 	p.update(func() { p.pending = append(p.pending, req.isHEAD) })
 }
 
-// copyResponses copies the host's responses to the program for as long as it can match them to requests. It returns the
-// final state, canSwitch or pinned.
+// copyResponses copies the host's responses to the program for as long as it can match each response to a request. It
+// returns canSwitch if the host has answered every request and the proxy may now switch to another host. Otherwise it
+// returns pinned, which means that the proxy must stay with this host.
 func (p *pipeline) copyResponses(c *responseCopier) pipelineState {
 	for state := tracking; state == tracking && c.more(); {
 		var pending []bool

@@ -72,8 +72,9 @@ type policy struct {
 	list    hostlist.List
 	open    map[*upstream]bool
 	refused []Refusal
-	// pending holds a provisional Refusal for each DNS lookup or dial in progress, in case that lookup or dial hangs.
-	// The Refusal is reported only once its time LastAt has passed, where LastAt = start time + overdueAfter.
+	// pending has one Refusal for each DNS lookup or dial in progress, so that the host can be reported as unreachable
+	// if the lookup or dial hangs. The entry's LastAt is set to 500 ms (overdueAfter) after the start. The entry is not
+	// reported before that time.
 	pending map[*Refusal]bool
 }
 
@@ -173,8 +174,8 @@ func withRefusal(all []Refusal, r Refusal) []Refusal {
 	return append(all, r)
 }
 
-// refusedError is the error for a refused connection or request. Its text is shown to the task's program. It comes from
-// policy.refuse, so the host is already among the task's refused hosts.
+// refusedError is the error for a refused connection or request. Its text is shown to the task's program. Only
+// policy.refuse creates this error, and that method has already added the host to the task's list of refused hosts.
 type refusedError struct {
 	host   string
 	reason task.HostRefusal

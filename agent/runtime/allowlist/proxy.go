@@ -33,7 +33,8 @@ var errNoAuthority = errors.New("the task has no certificate authority")
 type Proxy struct {
 	sockets *Sockets
 	policy  *policy
-	// headers holds the headers to add to the task's requests. It is nil unless State.AddsHeaders is set.
+	// headers holds the secret HTTP headers that the proxy adds to the task's requests. It is nil if the task does not
+	// use this feature.
 	headers     *headerTable
 	dialer      *dialer
 	nameServer  *nameServer
@@ -206,9 +207,9 @@ func (p *Proxy) SetHeaders(h *task.Headers) error {
 	return p.saveState()
 }
 
-// Trust returns the certificates that the task's programs must trust, as PEM. The result authority is the certificate
-// of the task's own CA, with which the proxy intercepts HTTPS connections. The result roots holds the node's root
-// certificates. Trust fails until SetHeaders has supplied the CA's key.
+// Trust returns the certificates that the task's programs must trust, in PEM format. The first result is the
+// certificate of the task's own CA, which the proxy uses to intercept HTTPS connections. The second result holds the
+// node's root certificates. Trust fails until SetHeaders has supplied the CA's key.
 func (p *Proxy) Trust() (authority, roots []byte, _ error) {
 	if p.headers == nil {
 		return nil, nil, errNoAuthority

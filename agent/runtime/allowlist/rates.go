@@ -69,8 +69,9 @@ func (p ownerLimiters) awaitDial(ctx context.Context, owner string, host netip.A
 	return p.of(limiterKey{owner, host}, dialRatePerHost).Wait(ctx)
 }
 
-// awaitSteps waits until the owner's rate limit allows the given number of parsing steps. The limit is
-// parseStepRate * max(2, CPU cores) per second.
+// awaitSteps waits until the owner's rate limit allows the agent to parse more of the owner's network traffic. The work
+// is counted in steps, such as one line of HTTP or one TLS record. All tasks of the owner together are allowed
+// parseStepRate * max(2, CPU cores) steps per second.
 func (p ownerLimiters) awaitSteps(ctx context.Context, owner string, steps int) error {
 	return p.of(limiterKey{owner: owner}, parseStepRate*max(2, runtime.NumCPU())).WaitN(ctx, steps)
 }

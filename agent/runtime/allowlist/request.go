@@ -37,7 +37,8 @@ type request struct {
 type lineReader struct {
 	r        *bufio.Reader
 	throttle throttleFunc
-	// used counts the bytes of the lines read so far for the current header section or chunk. Its limit is maxHead.
+	// used counts the bytes of the lines read so far for the current header section or chunk. Reading fails once the
+	// count exceeds 64 KiB (maxHead).
 	used int
 }
 
@@ -68,8 +69,9 @@ func (l *lineReader) next() (string, error) {
 	}
 }
 
-// fields reads headers or trailers up to the empty line that ends them. The result text holds the lines to forward. The
-// result values holds the headers Host, Content-Length, Transfer-Encoding and Upgrade, if present, in lower case.
+// fields reads HTTP headers or trailers, up to the empty line that ends them. It returns the lines to forward, and a
+// map with the headers Host, Content-Length, Transfer-Encoding and Upgrade, if they are present. The map's keys and
+// values are in lower case.
 func (l *lineReader) fields() (text []byte, values map[string]string, _ error) {
 	values = map[string]string{}
 	for {

@@ -65,7 +65,10 @@ func (c *responseCopier) more() bool {
 }
 
 // copyResponse copies the response to one request, including any interim (1xx) responses before it. toHEAD is true if
-// the request was a HEAD request. After an error, flush is the only method that may still be called.
+// the request's method was HEAD, so that the response has no body.
+//
+// After an error, the copier cannot parse any further. The caller may then only call flush, to forward the bytes that
+// have already been read.
 func (c *responseCopier) copyResponse(toHEAD bool) error {
 	status, values, err := c.readHead()
 	for err == nil && status/100 == 1 {
@@ -87,8 +90,9 @@ func (c *responseCopier) copyResponse(toHEAD bool) error {
 	return c.flush(c.lines.r.Buffered())
 }
 
-// readHead reads the status line and the headers of a response. It returns errCannotSwitchHost if the connection will
-// end or change its protocol after this response.
+// readHead reads the status line and the headers of a response. It returns errCannotSwitchHost if the program's
+// connection cannot be reused for another host after this response. That is the case if the status line is invalid, if
+// the protocol changes (status 101), or if the connection will end, as with "Connection: close".
 func (c *responseCopier) readHead() (status int, values map[string]string, _ error) {
 	c.lines.used = 0
 	first, err := c.lines.next()

@@ -114,11 +114,11 @@ func (s *side) copyN(to *net.TCPConn, length int64) error {
 	return err
 }
 
-// wasReset reports whether an EOF that a read has just returned was in fact a reset. The kernel returns the error for a
-// reset only once. If a write has already got that error, a read gets EOF instead.
+// wasReset reports whether the EOF that a read has just returned was caused by a TCP reset. The kernel returns the
+// error for a reset only once. If a write has already got that error, a read gets EOF instead.
 //
-// The kernel counts the FIN of a normal close as one received byte, so Bytes_received > s.bytesRead after a normal
-// close.
+// The byte counts tell a reset from a normal close. A normal close sends a FIN, which the kernel counts as one received
+// byte. So after a normal close, the kernel's count is higher than s.bytesRead. After a reset without a FIN, it is not.
 func (s *side) wasReset() bool {
 	info := infoOf(s)
 	return info.State == unix.BPF_TCP_CLOSE && info.Bytes_received <= s.bytesRead
@@ -159,8 +159,9 @@ func (s *side) awaitAcked(limit time.Duration) {
 	}
 }
 
-// watch polls condition in the background, once per interval. When condition returns true, watch waits one more
-// interval, so that a transfer in progress can finish, and then calls action. The returned function stops the polling.
+// watch calls condition() once per interval, in the background. After condition() has returned true, watch waits one
+// more interval, so that a transfer in progress can finish, and then calls action(). The returned function stops the
+// polling.
 //
 // Polling is needed because a proxied connection has two sockets. A goroutine that is blocked on one socket does not
 // notice what happens to the other.
@@ -181,5 +182,6 @@ func watch(interval time.Duration, condition func() bool, action func()) (stop f
 	}
 }
 
-// queued returns how many connections wait to be accepted. For a listener, the kernel reports that number in Unacked.
+// queued returns how many connections are waiting to be accepted. For a listening socket, Linux reports that number in
+// the field Unacked of TCP_INFO.
 func queued(l *net.TCPListener) int { return int(infoOf(l).Unacked) }

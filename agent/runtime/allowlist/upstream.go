@@ -12,9 +12,11 @@ const (
 	// closed its connection. The other direction has no limit: after the host has closed, the program may read as
 	// slowly as it likes.
 	flushTimeoutAfterClose = 2 * time.Minute
-	// shortTimeout limits the waits on a connection that cannot end normally:
-	//   - After a program has reset its connection, the host has this long to read the program's remaining data.
-	//   - If the end of a response is unknown, closeForSwitch waits this long for more data from the host.
+	// shortTimeout limits how long the proxy waits on a connection that cannot end normally. There are two cases:
+	//   - A program has reset its connection. The host has this long to read the program's remaining data.
+	//   - A program's next HTTP request is for another host, but the proxy can't tell where the current host's
+	//     responses end. Once that host falls silent, the proxy waits this long for more data (see
+	//     closeForSwitch).
 	shortTimeout = 5 * time.Second
 	// maxDiscarded is how many bytes the proxy reads and discards from a program whose data it can no longer forward.
 	// The proxy then resets the program's connection. It does not reset at once, because the program may still be
@@ -29,7 +31,8 @@ type upstream struct {
 	target      target
 	programConn *side
 	hostConn    *side
-	// largeBuffer is true if hostConn has a large receive buffer, which takes one of the task's maxLargeBuffers slots.
+	// largeBuffer is true if hostConn has a large receive buffer, for fast downloads. At most 16 of a task's
+	// connections (maxLargeBuffers) can have one at a time.
 	largeBuffer bool
 	unwatch     func() bool
 	// pipeline pairs HTTP requests with their responses. It is nil unless the proxy parses this connection as HTTP.
@@ -41,9 +44,11 @@ type upstream struct {
 // normally, the program sees a normal close. If the host resets its connection, the program sees a reset.
 func (u *upstream) startReceiving() { u.receiving.Go(func() { u.receiveRest(nil) }) }
 
-// startResponses starts a goroutine that copies the host's HTTP responses to the program. If the program later sends a
-// request for another host on the same connection, the copying stops after the outstanding responses. alreadyRead holds
-// the bytes that the caller has read from the host.
+// startResponses starts a goroutine that copies the host's HTTP responses to the program. The copying begins with
+// alreadyRead, the bytes that the caller has already read from the host.
+//
+// The program may later use the same connection to send a request to another host. The goroutine then copies the
+// responses that the current host still owes and stops, so that the proxy can switch hosts.
 func (u *upstream) startResponses(alreadyRead []byte) {
 	from := io.MultiReader(bytes.NewReader(alreadyRead), u.hostConn)
 	copyN := func(length int64) error { return u.hostConn.copyN(u.programConn.TCPConn, length) }
@@ -59,7 +64,8 @@ func (u *upstream) startResponses(alreadyRead []byte) {
 // earlier copying ended, or nil.
 func (u *upstream) receiveRest(err error) {
 	if err == nil || err == io.EOF {
-		// A connection reset can look like an EOF. WriteTo can tell the two apart, so it is called even after an EOF.
+		// Call WriteTo even after an EOF, because a connection reset can look like an EOF. WriteTo checks the socket's
+		// TCP state, and returns ECONNRESET if the connection was in fact reset.
 		_, err = u.hostConn.WriteTo(u.programConn.TCPConn)
 	}
 	switch {
@@ -68,8 +74,11 @@ func (u *upstream) receiveRest(err error) {
 		// that reads from the program notices that too, so the error is ignored here.
 		_ = u.programConn.CloseWrite()
 	case !u.programConn.isClosed():
-		// Copying from the host has failed, so both connections are reset. There is no reset if the program's
-		// connection is already closed, because a reset could discard the program's last data before the host gets it.
+		// Copying from the host has failed. Wait until the program has acknowledged the data so far, and then reset
+		// both connections.
+		//
+		// This is skipped if the program's connection is already closed. The program's last data may still be on its
+		// way to the host, and a reset could discard that data.
 		u.programConn.awaitAcked(0)
 		u.reset()
 	}
@@ -95,14 +104,15 @@ func (u *upstream) endSending(err error) {
 	}
 }
 
-// finish waits until the rest of the host's data has been copied, and then closes both connections. It is called after
-// endSending, with the same error.
+// finish waits until the rest of the host's data has been copied to the program, and then closes both connections. Call
+// endSending first. sendErr is the result of copying the program's data to the host, the same value that endSending
+// got.
 func (u *upstream) finish(sendErr error) {
 	var discarding sync.WaitGroup
 	if sendErr == nil {
-		// Wait until the connection to the program has ended. If the program closes its socket while the host stays
-		// silent, no data flows that would reveal the close. TCP keep-alives reveal it instead, so the wait does not
-		// hang.
+		// The program has stopped sending, but may still be reading. Wait until its connection has ended completely.
+		// The wait does not hang if the program closes its socket and the host sends nothing more, because TCP
+		// keep-alive probes then detect the closed socket.
 		u.programConn.awaitClosed()
 		u.hostConn.awaitAcked(flushTimeoutAfterClose)
 	} else {
@@ -124,8 +134,10 @@ func (u *upstream) finish(sendErr error) {
 }
 
 // closeForSwitch closes the connection to the current host, so that the program's next HTTP request can go to another
-// host. It first waits until the program has received all outstanding responses. It returns an error if the program's
-// connection cannot be used for further requests. The program may then retry them on a new connection.
+// host. It first waits until all outstanding responses have been forwarded to the program.
+//
+// An error means that the switch is impossible, and the program's connection must end too. The program can then retry
+// its unanswered requests on a new connection.
 func (u *upstream) closeForSwitch() error {
 	defer u.close()
 	if u.pipeline.requestSwitch() == canSwitch {

@@ -44,8 +44,8 @@ type Sink interface {
 	Reserve(n int64) bool
 }
 
-// ManyEntriesSink is a Sink that is notified when the tar gets a very large number of entries. Building a tar with so
-// many entries takes much memory, so the sink may limit how many are built at the same time.
+// ManyEntriesSink is a Sink that is notified when the tar exceeds 65,536 entries (files, directories and links).
+// Building a tar of that size takes a lot of memory, so the sink may limit how many of these tars are built at once.
 type ManyEntriesSink interface {
 	Sink
 	// OnManyEntries is called once, when the number of entries exceeds task.MaxOutputsEntries. If OnManyEntries returns
@@ -87,12 +87,13 @@ var ErrSpoolFull = errors.New(
 // its path without the leading slash.
 //
 //   - Devices and pipes are left out. A hard link is left out if its target is not in the tar.
-//   - If one of the paths is itself a symbolic link, the link is followed. Its target is written under the path's name.
-//   - A file that would exceed the size limit is left out, and the result names it. Later files may still fit.
-//   - The tar ends when the limit of entries is reached.
-//   - The result also lists the paths that don't exist.
+//   - If one of the paths is itself a symbolic link, the link is followed. Its target is written under the
+//     path's name.
+//   - A file is left out if it would make the tar larger than l.Bytes. Later files may still fit.
+//   - No more files are added once l.Entries entries have been read from the container.
 //
-// After an error from the source, the sink or ctx, the tar is unusable.
+// The returned value lists the paths that don't exist, and the first files that did not fit. If Outputs returns an
+// error, the tar is unusable.
 func Outputs(ctx context.Context, from Source, paths []string, to Sink, l Limits) (task.Outputs, error) {
 	c := &collector{from: from, to: to, limits: l, sum: sha256.New(), inTar: make(map[nameHash]bool)}
 	if err := c.reserve(trailerBytes); err != nil {
@@ -132,9 +133,9 @@ type collector struct {
 	entriesRead int
 	// reserved counts the bytes that have been reserved in the sink.
 	reserved int64
-	// inTar has a key for each file seen so far. The value is true if the file is in the tar, and false if it did not
-	// fit. The map is used to check the targets of hard links. Its keys are hashes of the names, which saves memory
-	// when there are many long names.
+	// inTar is used to check the targets of hard links. It has a key for each file seen so far. The value is true if
+	// the file was written to the tar, and false if there was no room for it. The keys are hashes of the file names,
+	// which saves memory when there are many long names.
 	inTar map[nameHash]bool
 	// skipping is true if the latest entry did not fit into the tar. The collector has to read and discard its content
 	// to reach the next entry.
@@ -168,8 +169,9 @@ func (c *collector) add(ctx context.Context, requested string) error {
 // errSymlink means that a requested output path is a symbolic link, which has to be resolved first.
 var errSymlink = errors.New("the path is a symbolic link")
 
-// addFrom reads a file or directory tree from the resolved path in the container, and writes it to the tar under the
-// requested path. If the limit of entries has already been exceeded, addFrom only checks that the resolved path exists.
+// addFrom copies a file or directory tree from the container to the tar. It reads from the path in resolved, and names
+// the copy after the path in requested. The two paths differ if the task has asked for a symbolic link. If the limit on
+// the number of tar entries is already exceeded, addFrom only checks that the file or directory exists.
 func (c *collector) addFrom(ctx context.Context, resolved, requested string) error {
 	content, err := c.from.CopyOut(ctx, resolved)
 	if err != nil {
@@ -186,7 +188,8 @@ func (c *collector) addFrom(ctx context.Context, resolved, requested string) err
 		case err != nil && c.skipping && errors.Is(context.Cause(ctx), ErrTimeout):
 			c.timedOut = true
 			if c.entriesRead == readBefore {
-				// Nothing of this path has been read. The skipped file belonged to the previous path.
+				// Time ran out before the first entry of this path was read, so report the whole path as left out.
+				// c.skipping is still set from an earlier path, whose last file did not fit into the tar.
 				c.leaveOut(requested[1:], 0)
 			}
 			return nil
@@ -297,7 +300,8 @@ func (c *collector) leaveOut(name string, size int64) {
 	c.result.LeftOut = append(c.result.LeftOut, task.LeftOut{Path: name, Bytes: size})
 }
 
-// entry writes one entry to the tar. If the entry would exceed the size limit, the result reports it as left out.
+// entry writes one header and its content to the tar. If that would exceed the tar's size limit, it writes nothing, and
+// records the omission in c.result.
 func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	var header bytes.Buffer
 	if err := tar.NewWriter(&header).WriteHeader(h); err != nil {
@@ -308,8 +312,8 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	// h.Size is also checked on its own, because the sum above overflows if the size is huge.
 	if h.Size > c.limits.Bytes || entryBytes > c.limits.Bytes-c.reserved {
 		if h.Typeflag == tar.TypeDir {
-			// The result's LeftOut list does not name directories. If not even this header fits, the directory's files
-			// won't fit either, and each of them is added to the list later.
+			// A directory that does not fit is not reported in c.result.LeftOut, which lists only files. Its files
+			// won't fit either, and each of them is reported when the collector reaches it.
 			c.result.Truncated = true
 			return nil
 		}

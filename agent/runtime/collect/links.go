@@ -64,10 +64,10 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the target that a symbolic link gets in the output tar. The tar stores the files of the resolved
-// path under the requested path, so a target inside the resolved path has to move too. Other targets stay unchanged.
+// retarget returns the target that a symbolic link gets in the output tar.
 //
-// For example, a task requests "/out", which resolves to "/data/v2". The target "/data/v2/a" then becomes "/out/a".
+// For example, a task requests "/out", which resolves to "/data/v2". The tar then stores the files of "/data/v2" under
+// "/out". So retarget changes the link target "/data/v2/a" to "/out/a". A target outside "/data/v2" stays unchanged.
 func retarget(link *tar.Header, resolved, requested string) string {
 	target := link.Linkname
 	// A relative target can leave the resolved directory and enter it again by name. For example, the link "/data/v2/a"

@@ -10,7 +10,7 @@ import (
 	"ecs/internal/task"
 )
 
-// InitPids is how many processes and threads a container may have beyond its task's limit, for PID 1.
+// InitPids is added to a task's limit on processes and threads, to leave room for ecs-init, the container's PID 1.
 const InitPids = 16
 
 // allowance changes the memory limit and the process limit of a running container. It does so in two cases:
@@ -38,12 +38,14 @@ func (a *allowance) assign(r task.Resources) {
 	a.pids, a.memory = cmp.Or(r.Pids, task.DefaultPids)+InitPids, cmp.Or(r.Memory, task.DefaultMemory)
 }
 
-// lend allows the container pids extra processes on top of its limit. This loan replaces any earlier loan of processes.
-// If the container has too little free memory to run a command or read a file, lend also raises the memory limit.
+// lend raises the container's process limit by the given number. Calls do not add up: lend(5) followed by lend(2)
+// leaves the limit raised by 2. If the container has too little free memory to run a command or read a file, lend also
+// raises the memory limit.
 func (a *allowance) lend(pids int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// A gVisor container gets no loans. Its cgroup limits apply to gVisor itself, which dies when it reaches them.
+	// Never raise the limits of a gVisor container. The extra room is meant for a container that has reached a limit.
+	// But with gVisor, the cgroup limits apply to gVisor itself, which dies when it reaches one.
 	if a.procs.inGVisor() {
 		return nil
 	}
@@ -51,8 +53,9 @@ func (a *allowance) lend(pids int64) error {
 	return errors.Join(a.setPidsLocked(), a.lendMemoryLocked(initwire.MaxLentMemory))
 }
 
-// limitPids lowers the container's process limit to most, or restores the normal limit if most is 0. Any processes that
-// lend has granted come on top of that limit.
+// limitPids lowers the container's process limit to the given number. Passing 0 restores the normal limit. If the
+// method lend has temporarily allowed extra processes, they are added to the new limit. limitPids does nothing for a
+// gVisor container.
 func (a *allowance) limitPids(most int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -67,8 +70,9 @@ func (a *allowance) setPidsLocked() error {
 	return cgroup.SetPidsLimit(a.procs.cgroup, cmp.Or(a.heldPids, a.pids)+a.lentPids)
 }
 
-// takeMemoryBack lowers a memory limit that lend has raised, as far as the container's current memory use allows. It
-// reports whether the limit is back at its normal value.
+// takeMemoryBack undoes a temporary increase of the container's memory limit (see allowance.lend). If the container
+// still needs some of the extra memory, the limit is lowered only partly. takeMemoryBack reports whether the limit is
+// back at its normal value.
 func (a *allowance) takeMemoryBack() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

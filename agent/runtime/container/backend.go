@@ -62,8 +62,9 @@ type Backend interface {
 	//   - The image has so many layers that Docker mounts them by relative paths. upperDir is then the writable layer's
 	//     path, relative to Docker's storage directory.
 	LayerSize(ctx context.Context, upperDir string) (runtime.Written, error)
-	// Origin describes the image from which the container was started. The caller fills in the field Included, which
-	// depends on the container's mounts.
+	// Origin describes the image from which the container was started. It need not set the result's field Included,
+	// which says whether a save must write the image's files as well as the container's changes. The caller works that
+	// out from the container's mounts.
 	Origin(ctx context.Context) (runtime.Origin, error)
 	// Layers returns the layers of the container's image. root is the overlay that the container has mounted at "/".
 	Layers(ctx context.Context, root mountinfo.Mount) (overlaymount.Layers, error)

@@ -94,7 +94,8 @@ type container struct {
 	}
 }
 
-// assign sets the container up for an attempt. request is nil for an adopted container, whose program has already been
+// assign sets the container up for the attempt that o describes. request is the message that will tell ecs-init to
+// start the program. It is nil if the agent has restarted and is taking over a container whose program was already
 // started.
 func (c *container) assign(o runtime.StartRequest, request *initwire.StartRequest) {
 	c.lease.current, c.checkStart, c.request, c.tar = o.Deadline, o.CheckStart, request, o.Tar
@@ -120,9 +121,9 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 
 // Renew implements runtime.Container.
 func (c *container) Renew(end time.Duration) {
-	// Both ecs-init and the fence need the new deadline. The exception is a warm container that has been given a task
-	// but whose Start has not been called yet. Start will soon send the deadline to both, so sending it now would wake
-	// them needlessly.
+	// Send the new deadline to ecs-init and the fence, if it is later than the current one. Skip this for a warm
+	// container that has been given a task but is still waiting for the call of Start. Start will soon send the
+	// deadline to both, so sending it now would wake them needlessly.
 	if !c.lease.extend(end) || c.phase() == created && c.warm.isBound() {
 		return
 	}

@@ -20,9 +20,9 @@ import (
 
 const (
 	recordSuffix = ".json"
-	// historySuffix ends the name of a container's history directory (savewriter.History). Each save of the container
-	// adds a list of the container's files there. The history directory is not mounted in the container, so the
-	// container can't access it.
+	// historySuffix ends the name of a container's history directory (savewriter.History). Whenever the container's
+	// files are saved as an image, a list of those files is added to this directory. The directory is not mounted in
+	// the container, so the container can't access it.
 	historySuffix = ".saves"
 	// offlineDirName is the name of the directory that holds the /etc files for containers without a network.
 	offlineDirName = "offline"
@@ -49,14 +49,14 @@ type Dirs struct {
 	}
 }
 
-// NewDirs returns a Dirs for the state directory at root. It does not access the disk. binary is the path of ecs-init,
-// and ecs-helper must be in the same directory as ecs-init.
+// NewDirs returns a Dirs for the state directory at root, without accessing the disk. The parameter binary is the path
+// of the ecs-init executable. ecs-helper must be in the same directory as ecs-init.
 func NewDirs(root, binary string) *Dirs {
 	return &Dirs{root: root,
-		// All users may execute both programs. Under Docker's userns-remap, the container's root user must also be able
-		// to read them. Otherwise the kernel denies their processes access to their own entries in /proc. ecs-helper is
-		// therefore readable by all users. ecs-init is readable only by the file's owner, and package docker makes the
-		// container's root user that owner.
+		// Every user may execute ecs-init and ecs-helper. With Docker's userns-remap, the container's root user also
+		// needs read permission, because the kernel denies a process access to its own files in /proc if it cannot read
+		// its executable. So ecs-helper is readable by everyone (0755). ecs-init is readable only by the file's owner
+		// (0711), and the package "docker" chowns the file to the container's root user.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
 		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
@@ -92,11 +92,12 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	return files, nil
 }
 
-// Dir holds the host paths of one container's directory and record file. Both names begin with
-// TASK.ATTEMPT.EPOCH.RANDOM, which is an attempt ID followed by the container's random number.
+// Dir holds the host paths of one container's directory and of its record file, for example ".../t.1.2.345" and
+// ".../t.1.2.345.json". Here "t.1.2" is the attempt ID (task, attempt number and lease epoch), and 345 is a random
+// number that makes the names unique.
 //
-// A warm container starts with a placeholder attempt ID in both names. When it is given to an attempt, the record file
-// is renamed, but the directory keeps the placeholder.
+// A warm container has no attempt yet, so both names contain a placeholder ID. When the container is given to an
+// attempt, the record file is renamed, but the directory keeps its name.
 type Dir struct{ Path, record string }
 
 // Plan holds the information that a Driver needs to build a container.
@@ -112,8 +113,8 @@ type Plan struct {
 	Resumed bool
 }
 
-// Plan makes the directory of a new container and hard-links ecs-init into it. Plan also removes the records of earlier
-// containers of the same attempt.
+// Plan makes the directory for a new container of attempt t, and hard-links ecs-init into it. If the attempt has had
+// other containers, Plan first deletes their record files. A record file lets a restarted agent find a container again.
 func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	binary, err := h.Install()
 	if err != nil {
@@ -195,9 +196,11 @@ func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
 	return task.AttemptID{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
 }
 
-// NamesOf returns the names of the directories and record files in dir that belong to attempt t. It returns no names if
-// dir does not exist. NamesOf runs at every container start, so it saves time by leaving the names unsorted and by
-// parsing only those with the attempt's prefix.
+// NamesOf returns the names of the entries in dir that belong to attempt t. These are the directories of its
+// containers, and the JSON files that describe those containers. The result is empty if dir does not exist.
+//
+// NamesOf runs at every container start, so it has to be fast. It does not sort the names, and parses only those that
+// begin with the attempt's ID.
 func NamesOf(dir string, t task.AttemptID) ([]string, error) {
 	f, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -213,7 +216,8 @@ func NamesOf(dir string, t task.AttemptID) ([]string, error) {
 		if !strings.HasPrefix(name, prefix) {
 			return true
 		}
-		// A task ID may contain dots, so the name of another task's attempt can have the same prefix.
+		// The prefix alone is not enough, because a task ID may contain dots. For example, the prefix "a.1.2." of an
+		// attempt of task "a" also matches all names of task "a.1.2".
 		of, ok := AttemptIDOfDir(name)
 		return !ok || of != t
 	}), err
@@ -230,9 +234,9 @@ func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
 		// marks the directory as in use.
 		return err
 	}
-	// kept holds the random numbers of the containers to keep. A container's record file and directory always share
-	// that number. They need not share the attempt ID, because a warm container's directory was named before it had an
-	// attempt.
+	// The names of a container's directory and record file contain the same random number, such as 345 in
+	// "task.1.2.345" and "task.1.2.345.json". kept holds the numbers of the containers to keep. The attempt ID in the
+	// two names can differ, because a warm container's directory is named before the container has an attempt.
 	kept := map[string]bool{}
 	for _, e := range entries {
 		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {
@@ -275,7 +279,8 @@ func (h Dir) removeTar() error {
 // Remove removes the container's record file, its directory, and its history directory. It is idempotent.
 func (h Dir) Remove() error {
 	if h.Path == "" {
-		// Only the record was found. Without Path, the history's path would be relative to the working directory.
+		// Only the record file is known. Do not remove h.history(), which is h.Path + ".saves". With an empty h.Path,
+		// that would be a path in the agent's working directory.
 		return os.RemoveAll(h.record)
 	}
 	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path), os.RemoveAll(string(h.history())))

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// SignalCodes plus a signal's number is the exit code of a process that the signal has ended.
+	// SignalCodes is the base of the exit codes for signals. A process that is ended by signal N has the exit code
+	// 128+N.
 	SignalCodes = 128
 	// KilledCode is the exit code after SIGKILL.
 	KilledCode = SignalCodes + int(unix.SIGKILL)
@@ -28,15 +29,17 @@ const (
 	// frozen in pauseChecks checks in a row, because killing a container also freezes it briefly.
 	pauseCheckInterval = time.Second
 	pauseChecks        = 4
-	// idlePauseCheckInterval replaces pauseCheckInterval for a sandbox, until a check finds the sandbox frozen. It is
-	// longer, because a node may have a thousand sandboxes.
+	// idlePauseCheckInterval is how often Wait checks whether a sandbox is frozen. The interval is long, because a node
+	// may have a thousand sandboxes. After a check has found the sandbox frozen, the next check follows after only
+	// pauseCheckInterval.
 	idlePauseCheckInterval = 20 * time.Second
 	// finalStateTimeout is how long the backend may take to notice that a container has ended.
 	finalStateTimeout = 2 * time.Second
 	finalStatePause   = 20 * time.Millisecond
 )
 
-// These are texts for runtime.Exit.Interrupted, which says how something other than the agent ended a container.
+// These are values for runtime.Exit.Interrupted. Each one explains what happened to a container that the agent did not
+// stop itself.
 const (
 	engineLost = "the engine went away while the program ran"
 	removed    = "the container was removed from outside ECS"
@@ -67,7 +70,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 }
 
 // await waits until no process of the program is left. If something outside ECS pauses the container, await kills the
-// container and returns the reason in lost.
+// container. Its first result is then a message that says why the program was interrupted, and is empty otherwise.
 func (c *container) await(ctx context.Context) (lost string, err error) {
 	usual := pauseCheckInterval
 	if c.isSandbox {
@@ -101,17 +104,19 @@ func (c *container) await(ctx context.Context) (lost string, err error) {
 	}
 }
 
-// exitJudge finds out how the program of a container has ended. It compares the report of init with
-// what the backend has seen, and with what the agent itself has done to the container.
+// exitJudge finds out how the program of a container has ended. It compares three things: what ecs-init has reported,
+// what the engine or OCI runtime has seen, and what the agent itself has done to the container.
 type exitJudge struct {
 	backend Backend
 	procs   *processes
 	lease   *lease
 	link    *link
 	stopped <-chan struct{} // stopped is closed when the agent kills or removes the container.
-	// argv0 and user are the program's name and user. They are empty if the agent has adopted the container.
+	// argv0 and user are the program's name and user. They are empty if the container was started before the agent
+	// restarted.
 	argv0, user string
-	// dropsArgs is true if the image's ENTRYPOINT ignores the task's command. It is false for an adopted container.
+	// dropsArgs is true if the image's ENTRYPOINT does not pass on the task's command, as with `sh -c "server"`. It is
+	// always false if the agent has taken over the container after a restart.
 	dropsArgs bool
 
 	signals atomic.Uint64 // signals has bit n-1 set if the agent has sent signal n to the program.
@@ -144,8 +149,11 @@ func (j *exitJudge) exitOf(ctx context.Context) (runtime.Exit, error) {
 	return runtime.Exit{}, j.link.report.lost
 }
 
-// exitReported converts ecs-init's report of the program's exit into a runtime.Exit. If the exit code stands for a
-// signal that the agent did not send, exitReported asks the backend whether the signal came from outside the container.
+// exitReported converts ecs-init's report of the program's exit into a runtime.Exit.
+//
+// An exit code above 128 suggests that a signal ended the program, such as 137 for SIGKILL. If the agent did not send
+// that signal, exitReported checks whether it came from outside the container, for example from "docker kill". If so,
+// the exit is marked as interrupted.
 func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.Exit {
 	exit := runtime.Exit{
 		Code:         e.Code,
@@ -172,8 +180,9 @@ func (j *exitJudge) exitReported(ctx context.Context, e initwire.Exit) runtime.E
 			exit.Interrupted = killedBy(sig)
 		}
 	}
-	// A restarted agent gets the exit from ecs-init again. ecs-init does not know of interruptions, so an interrupted
-	// exit could then look different.
+	// Repeatable promises that a restarted agent would get the same exit. That agent would read ecs-init's report
+	// again, but the report does not mention interruptions. So an interrupted exit might look different after a
+	// restart.
 	exit.Repeatable = exit.Interrupted == ""
 	return exit
 }
@@ -182,8 +191,9 @@ func killedBy(sig unix.Signal) string {
 	return fmt.Sprintf("the container was killed from outside ECS (%s)", signals.Name(sig))
 }
 
-// exitUnreported works out the exit of a container whose ecs-init ended without reporting one. If no other cause is
-// found, the program itself is assumed to have ended the container.
+// exitUnreported determines how a program ended if ecs-init died without reporting the exit status. It looks for a
+// cause, such as an expired lease, lack of memory or a kill from outside. If it finds none, it assumes that the program
+// brought down its own container.
 func (j *exitJudge) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 	exit := runtime.Exit{Code: KilledCode, Signal: "SIGKILL"}
 	if s := j.link.report.started; s != nil {
@@ -238,8 +248,8 @@ func (j *exitJudge) interruptionOf(ctx context.Context) string {
 	return ""
 }
 
-// finalState returns the container's state, after waiting a short time for the backend
-// to notice that it has ended.
+// finalState returns the container's state. The backend may be slow to notice that a container has ended, so finalState
+// polls for up to finalStateTimeout while the backend still reports the container as running.
 func (j *exitJudge) finalState(ctx context.Context) (State, error) {
 	for deadline := time.Now().Add(finalStateTimeout); ; {
 		state, err := j.backend.State(ctx)

@@ -46,8 +46,8 @@ func (p *processes) fileSystemAmong(pids []int) (fileSystem, error) {
 	if i < 0 {
 		return fileSystem{}, runtime.ErrEnded
 	}
-	// The chosen process sees the same mounts as the task's program. The program can't have created a mount namespace
-	// of its own, because it lacks the capability SYS_ADMIN.
+	// Read the mounts of the process pids[i], which is normally ecs-init. The task's program sees the same mounts,
+	// because it lacks the capability SYS_ADMIN and so can't create its own mount namespace.
 	f := fileSystem{pid: pids[i]}
 	text, err := os.ReadFile(f.path("mountinfo"))
 	f.mounts = mountinfo.Parse(string(text))
@@ -70,13 +70,15 @@ func (f fileSystem) rootMount() (root mountinfo.Mount) {
 // directory.
 func (f fileSystem) upperDir() string { return f.rootMount().Option("upperdir") }
 
-// otherMounts sorts the mounts below the container's root into two lists of paths. volumes lists the container's
-// volumes. omit lists the paths to leave out when the container is saved as an image: all remaining mounts, and
-// generatedPaths.
+// otherMounts sorts the mounts below the container's root into two lists of paths:
+//   - volumes: the container's volumes.
+//   - omit: the paths to leave out when the container is saved as an image. These are all remaining mounts,
+//     and the paths that are created anew for every container, such as /etc/hosts.
 func (f fileSystem) otherMounts(dir Dir) (volumes, omit []string, err error) {
-	// The agent mounts dir in the container, and that mount must not be mistaken for a volume. It is recognized with
-	// os.SameFile. The mount point is no reliable sign, because a symbolic link in the image can redirect it. The
-	// read-only flag is unreliable too, because the mount is writable under gVisor.
+	// The agent mounts the host directory dir.Path in the container, and this mount must not be mistaken for a volume.
+	// The loop below recognizes the mount with os.SameFile. Checking the mount point would not work, because a symbolic
+	// link in the image can redirect it. Checking for a read-only mount would not work either, because the mount is
+	// writable under gVisor.
 	dirInfo, err := os.Stat(dir.Path)
 	if err != nil {
 		return nil, nil, err
@@ -92,8 +94,8 @@ func (f fileSystem) otherMounts(dir Dir) (volumes, omit []string, err error) {
 		if name == "" || isGenerated(name) {
 			continue
 		}
-		// A writable mount that can't be inspected is treated as a volume. Saving it then reports the error, instead of
-		// silently leaving out its files.
+		// If Lstat fails on a writable mount, treat the mount as a volume. The save will then try to read the mount and
+		// report the error, instead of silently leaving out its files.
 		if info, err := root.Lstat(name); m.Writable && (err != nil || info.IsDir() && !os.SameFile(info, dirInfo)) {
 			volumes = append(volumes, name)
 		} else {

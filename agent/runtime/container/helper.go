@@ -28,9 +28,10 @@ const (
 	// helperWait is how long a call waits for the helper to connect before the helper counts as dead. The helper can be
 	// slow, because it shares the task's CPU time.
 	helperWait = 5 * time.Second
-	// nonceTimeout is how long a process that has connected may take to send the helper's secret nonce. The task's
-	// program could connect and send nothing, which blocks the real helper for this long. nonceTimeout is therefore
-	// shorter than helperWait, so that waiting calls do not fail.
+	// nonceTimeout is how long a process that has connected may take to send the secret nonce, which proves that it is
+	// the helper. The agent checks one connection at a time, so the task's program could delay the real helper by
+	// connecting and sending nothing. nonceTimeout is shorter than helperWait, so that one such delay does not fail the
+	// calls that wait for the helper.
 	nonceTimeout = time.Second
 	// refusalPause is how long the agent sleeps after it has refused a connection. Without the sleep, a program that
 	// connects in a loop would keep the agent busy.
@@ -49,11 +50,12 @@ type helperLink struct {
 	dirs   *Dirs
 	dir    string          // dir is the host directory that holds the helper's socket.
 	ended  <-chan struct{} // closed when the task's program has ended
-	// wanted is true if the task accepts commands. The fields wanted, isSandbox and resources are set when the
-	// container is given its task, before the program starts.
+	// wanted is true if the task accepts commands, and therefore needs ecs-helper. This field, isSandbox and resources
+	// are all set when the container gets its task, before the program starts.
 	wanted    bool
 	isSandbox bool // isSandbox is true if the task has no program.
-	// fresh is true if this agent process has started the container. Its ecs-init is then of the current release.
+	// fresh is true if the container was started since the agent's last restart, and so runs this release's ecs-init.
+	// An older container may run the ecs-init of an earlier release.
 	fresh bool
 
 	resources   task.Resources // resources holds the task's limits.
@@ -76,8 +78,9 @@ func (h *helperLink) nonce() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// provide sets the container up for calls, if its task accepts commands. It stores the helper's nonce in settings,
-// links ecs-helper into the container's directory, and listens for the helper's connection.
+// provide makes ecs-helper available in the container, if the task accepts commands. It hard-links the helper's binary
+// into the container's directory, and listens for the helper's connection. It also sets settings.Nonce to the secret
+// with which the helper proves its identity.
 func (h *helperLink) provide(settings *initwire.Helper, log *slog.Logger) error {
 	if !h.wanted {
 		return nil
@@ -105,8 +108,9 @@ func (h *helperLink) adopt(log *slog.Logger) {
 	}
 }
 
-// serve keeps a connection to the helper until the container is removed. The socket exists only
-// while there is no connection.
+// serve keeps the agent connected to the container's ecs-helper until the task's program ends or the container is
+// removed. It listens on a Unix socket, and deletes the socket file once the helper has connected. If the connection is
+// lost, serve creates the socket again and waits for the helper to reconnect.
 func (h *helperLink) serve(listener *initListener, log *slog.Logger) {
 	for pauses := (wait.Backoff{First: refusalPause, Longest: time.Second}); ; listener = nil {
 		var err error
@@ -153,14 +157,17 @@ func (h *helperLink) serveOne(listener *initListener, log *slog.Logger) error {
 	defer h.use(nil)
 	if loans, err := session.AcceptStreamWithContext(h.life); err == nil {
 		lending.Go(func() { serveLoans(h.life, loans, h.limits, log) })
-		// The helper opens no second stream, so this call blocks until the session or h.life ends.
+		// Wait until the session or h.life ends. This call returns only then, because the helper never opens a second
+		// stream.
 		_, _ = session.AcceptStreamWithContext(h.life)
 	}
 	return nil
 }
 
-// protect keeps the task's commands from using up the CPU time and the memory that the helper needs. It runs before the
-// first call on conn. The protection requires an agent that runs as root. Other agents run their tasks without it.
+// protect keeps the task's commands from starving the helper of CPU time and memory. It raises the helper's priority,
+// and in a sandbox it also limits the shared memory. It runs before the agent sends the helper any request on conn.
+//
+// Both steps require root. If the agent does not run as root, the task runs without this protection.
 func (h *helperLink) protect(conn *net.UnixConn, log *slog.Logger) {
 	pid, err := PeerPID(conn)
 	if err == nil {
@@ -238,7 +245,9 @@ func (h *helperLink) open(ctx context.Context) (io.ReadWriteCloser, error) {
 		done: sync.OnceFunc(func() { closed(); helping.Wait(); h.count(-1) })}, nil
 }
 
-// callCounts returns how many calls are open, and a number that rises with each call.
+// callCounts returns the number of requests to the helper that are in progress. It also returns a counter that rises
+// whenever a request begins or ends. Comparing two readings of the counter shows whether the helper was used in
+// between.
 func (h *helperLink) callCounts() (open int, ever uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -258,8 +267,9 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 		return nil, runtime.ErrNoHelper
 	}
 	var dead <-chan time.Time
-	// The wait has a time limit only if the helper may be dead while the task still runs. That can happen only if an
-	// earlier release has started the container, and never in a sandbox.
+	// Limit the wait if an earlier agent process started the container. The container may then be from an earlier ECS
+	// release, in which the helper can die while the task keeps running. That can't happen in a sandbox or in the
+	// current release, so they need no limit.
 	if !h.isSandbox && !h.fresh {
 		dead = time.After(helperWait)
 	}
@@ -289,7 +299,8 @@ type helperCall struct {
 	answered, done func()
 }
 
-// Write waits while the container is frozen, because yamux gives up if the helper does not read.
+// Write sends data to the helper. If the container is frozen, Write first waits until it is thawed. A frozen helper
+// reads nothing, and yamux fails a write that is blocked for 10 seconds.
 func (c *helperCall) Write(p []byte) (int, error) {
 	if err := c.awaitThaw(); err != nil {
 		return 0, err
@@ -297,8 +308,9 @@ func (c *helperCall) Write(p []byte) (int, error) {
 	return c.Stream.Write(p)
 }
 
-// Read reads the helper's answer. Once the first Read returns, the agent stops giving the container extra CPU time for
-// this call.
+// Read reads the helper's response. While a call waits for the response to begin, the agent may let the container
+// exceed its CPU limit, so that busy processes cannot starve the helper. This call stops getting that extra CPU time
+// when the first Read returns.
 func (c *helperCall) Read(p []byte) (int, error) {
 	defer c.answered()
 	return c.Stream.Read(p)

@@ -10,9 +10,9 @@ import (
 	"ecs/agent/runtime"
 )
 
-// A call to a sandbox must keep waiting for a slow helper, and must not fail with ErrNoHelper. Callers abandon the
-// sandbox when they get that error. But a sandbox ends when its helper does, so the helper of a running sandbox is
-// alive.
+// If a sandbox's ecs-helper is slow to connect, a call must keep waiting instead of failing with ErrNoHelper. That
+// error would make callers abandon a working sandbox. The helper cannot be dead while the sandbox runs, because a
+// sandbox ends when its helper ends.
 func TestASlowHelperOfAnIdleTaskDoesNotCountAsDead(t *testing.T) {
 	for idle, want := range map[bool]error{false: runtime.ErrNoHelper, true: context.DeadlineExceeded} {
 		synctest.Test(t, func(t *testing.T) {

@@ -22,8 +22,8 @@ type hostFilter struct {
 
 	owner   string
 	initial allowlist.State
-	// headers are the initial headers that the proxy adds to the task's requests. The field is nil for an adopted
-	// container.
+	// headers are the HTTP headers that the proxy adds to the task's requests, until SetHeaders gives it new ones. The
+	// field is nil if the container was started before the agent restarted.
 	headers *task.Headers
 	sockets *allowlist.Sockets
 	proxy   atomic.Pointer[allowlist.Proxy]
@@ -60,9 +60,9 @@ func (h *hostFilter) serve(dir Dir) {
 		return
 	}
 	service, record := h.service, h.procs.record()
-	// A nil service means that the agent was restarted with network access for tasks turned off, and has adopted this
-	// container. The container still needs a proxy to store its allowlist. That proxy has no sockets and carries no
-	// traffic.
+	// service is nil if the agent was restarted with network access for tasks turned off, while this container kept
+	// running. Create a proxy anyway, because the task's allowlist is kept in the proxy. This proxy has no sockets and
+	// carries no traffic.
 	if service == nil {
 		service = allowlist.NewService(allowlist.Config{})
 	}
@@ -74,8 +74,9 @@ func (h *hostFilter) serve(dir Dir) {
 	h.life.Go(func() { <-h.life.Done(); proxy.Close() })
 }
 
-// prepareHeaders gives the proxy of a new container the headers to add to the task's requests. Adding headers means
-// decrypting TLS, so prepareHeaders also gives the container the certificates that its programs must trust.
+// prepareHeaders sets up a new container so that its proxy can add headers to the task's requests. It passes the
+// headers to the proxy. The proxy has to decrypt TLS to add them, so prepareHeaders also writes the certificate files
+// that make the container's programs trust the proxy.
 func (h *hostFilter) prepareHeaders(dir Dir) error {
 	if !h.initial.AddsHeaders {
 		return nil
@@ -89,9 +90,9 @@ func (h *hostFilter) prepareHeaders(dir Dir) error {
 	return dir.writeTrustFiles(h.proxy.Load())
 }
 
-// restore sets h.initial from the state that the task's proxy saved on disk before the agent restarted. That state
-// includes the allowlist, and the hosts to which the proxy has refused connections. saved is nil if the state has not
-// changed since the task started.
+// restore makes the task's proxy resume with the state that it wrote to disk before the agent restarted. That state
+// includes the allowlist, and the hosts to which the proxy has refused connections. restore copies it into h.initial,
+// from which the new proxy starts. The argument is nil if the state has not changed since the task started.
 func (h *hostFilter) restore(saved *allowlist.State) {
 	if saved == nil {
 		return

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// writeTimeout is how long a write to ecs-init may block. ecs-init reads its connection whenever it gets CPU time.
+	// writeTimeout is how long a write to ecs-init may block before it fails. Writes should not block for long, because
+	// ecs-init reads from the connection whenever it gets CPU time.
 	writeTimeout = 10 * time.Second
 	// ackAfter is how many unacknowledged bytes of stdout or stderr make the agent send an acknowledgement to ecs-init.
 	ackAfter = initwire.AckEvery / 2
@@ -26,8 +27,9 @@ const (
 
 var errDisconnected = errors.New("the connection to the container is broken")
 
-// This line fails to compile unless ackAfter > task.HeadBytes. ecs-init drops output that is acknowledged, so that
-// output must be on disk. A runtime.Sink guarantees that only for a stream that is longer than task.HeadBytes.
+// This is a compile-time check that ackAfter > task.HeadBytes (8 KiB). The agent may acknowledge output only once it is
+// on disk, because ecs-init then discards its own copy. But the agent may keep stdout or stderr only in memory until
+// that stream is longer than task.HeadBytes.
 const _ = uint(ackAfter - task.HeadBytes - 1)
 
 // initConn is one connection to a container's ecs-init. One goroutine, the reader, reads from it. Another, the writer,
@@ -35,9 +37,11 @@ const _ = uint(ackAfter - task.HeadBytes - 1)
 type initConn struct {
 	conn  *net.UnixConn
 	hello initwire.Hello
-	// behind is how far ecs-init's clock is behind the machine's clock. It is 0 except under gVisor. The agent
-	// subtracts it from the lease deadlines that it sends. The value is too high by the transit time of the Hello
-	// message, so ecs-init ends the lease slightly early, and never late.
+	// behind is the machine's clock minus ecs-init's clock. It is 0 except under gVisor. The agent subtracts this
+	// offset from each lease deadline that it sends to ecs-init.
+	//
+	// The offset is computed when ecs-init's Hello message arrives, so it also includes that message's transit time.
+	// The deadlines that ecs-init gets are therefore slightly early, and never late.
 	behind   time.Duration
 	in       *initwire.Reader
 	out      *initwire.Writer
@@ -79,9 +83,9 @@ func (l *initConn) begin(ctx context.Context, from initwire.Position, then ...in
 	return nil
 }
 
-// resume answers ecs-init's Hello message. ecs-init sends nothing else until it has this answer. Any further messages
-// passed to resume are sent together with the answer, because each wakeup of ecs-init takes time. If sending fails,
-// resume closes the connection, so ecs-init never gets the unsent part.
+// resume answers ecs-init's Hello message. ecs-init sends nothing else until it has this answer. The optional last
+// arguments are messages to send along with the answer. That is faster than sending them separately, because ecs-init
+// has to wake up only once. If sending fails, resume closes the connection, so ecs-init never gets the unsent part.
 func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...initwire.Message) error {
 	l.received, l.acked = from, from
 	if err := l.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
@@ -109,9 +113,11 @@ func (l *initConn) resume(ctx context.Context, from initwire.Position, then ...i
 	return nil
 }
 
-// acknowledge tells ecs-init how much output the agent has received, once ackAfter bytes of stdout or stderr are
-// unacknowledged. Smaller amounts are not worth waking ecs-init. Also, acknowledged output must be on disk, and the
-// sink may hold the first task.HeadBytes bytes only in memory.
+// acknowledge tells ecs-init how much output the agent has received, so that ecs-init can drop its own copy. A stream
+// (stdout or stderr) is acknowledged only once 32 KiB (ackAfter) of it are unacknowledged, for two reasons:
+//   - Smaller amounts are not worth waking ecs-init.
+//   - The agent may hold a stream of up to 8 KiB (task.HeadBytes) only in memory. After a restart, the agent needs
+//     ecs-init's copy of such a stream.
 func (l *initConn) acknowledge() {
 	switch {
 	case l.received.Stdout-l.acked.Stdout >= ackAfter:
@@ -127,7 +133,8 @@ func (l *initConn) acknowledge() {
 	wait.Notify(l.wake)
 }
 
-// renew queues a new lease deadline for ecs-init. If several deadlines are waiting, only the latest is sent.
+// renew queues a new lease deadline for ecs-init. The deadline is a time on the clock CLOCK_BOOTTIME. If an earlier
+// call's deadline is still unsent, only the larger of the two is sent.
 func (l *initConn) renew(end time.Duration) {
 	l.mu.Lock()
 	l.mu.lease = max(l.mu.lease, end)
@@ -225,8 +232,9 @@ func isIdle(fd int) bool {
 	}
 }
 
-// isAlive reports whether an ecs-init that waits for its start request is still running. It checks that the connection
-// is open and silent, because the kernel closes the connection when ecs-init ends.
+// isAlive reports whether ecs-init is still running. It is meant for an ecs-init that is waiting for its start request,
+// and so sends nothing. The connection must therefore be open and have nothing to read. The kernel closes the
+// connection when ecs-init ends.
 func (l *initConn) isAlive() bool {
 	raw, err := l.conn.SyscallConn()
 	if err != nil {

@@ -56,7 +56,8 @@ func takenUp(t *testing.T, c *container, received, acked initwire.Position) *ini
 	return e
 }
 
-// says checks that the agent's next message has the given kind and carries the output position want.
+// says reads the agent's next message, and checks that it has the expected kind and the expected stdout and stderr
+// offsets.
 func (e *initEnd) says(kind initwire.Kind, want initwire.Position) {
 	e.t.Helper()
 	f, err := e.in.Next()
@@ -124,7 +125,7 @@ func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
 	}
 }
 
-// skips is an output writer that adds up the bytes that Skip reports as lost.
+// skips is an output buffer that also counts lost bytes. The runtime reports lost output by calling the Skip method.
 type skips struct {
 	bytes.Buffer
 	lost int64
@@ -132,8 +133,9 @@ type skips struct {
 
 func (s *skips) Skip(n int64) { s.lost += n }
 
-// If the output stored on disk is damaged, a restarted agent has fewer bytes than it had acknowledged before. ecs-init
-// does not resend those bytes. The agent must report them as lost on reconnecting, even if no more output arrives.
+// A restarted agent can lose output that it has already acknowledged to ecs-init, for example if its copy on disk is
+// damaged. ecs-init does not resend acknowledged output. The agent must report the lost bytes as soon as it reconnects,
+// even if no more output arrives.
 func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
 	var stdout, stderr skips
 	c := fakeContainer(t, fakeBackend{}, nil)
@@ -150,8 +152,8 @@ func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
 	}
 }
 
-// After a failed reconnect, the next reconnect starts from the same position in the output. Both see the same gap, but
-// the lost bytes must be counted only once.
+// The agent has received 100 bytes of output, but ecs-init resumes at byte 70,000, so 69,900 bytes are lost. The first
+// reconnect fails and the second succeeds. Both notice the lost bytes, but the loss must be counted only once.
 func TestAGapIsCountedOnceThoughAReconnectionFails(t *testing.T) {
 	var stdout skips
 	c := fakeContainer(t, fakeBackend{}, nil)

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// tempSocketSuffix ends a socket's temporary name. The socket gets its final name once its permissions are set.
+	// tempSocketSuffix is appended to the name of a new socket. Once the socket's permissions are set, it is renamed to
+	// drop the suffix.
 	tempSocketSuffix = ".new"
 	// helloTimeout is how long a process that has connected may take to send its first message, initwire.Hello.
 	helloTimeout = 5 * time.Second

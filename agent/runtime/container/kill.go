@@ -84,7 +84,8 @@ func (c *container) killContainer(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	// An agent that is not root may not kill the cgroup, but the engine can do that for it.
+	// Killing the cgroup fails if the agent lacks permission, which can happen when it is not root. Ask the engine to
+	// kill the container instead.
 	if failed := c.backend.Kill(ctx); failed != nil {
 		return errors.Join(err, failed)
 	}

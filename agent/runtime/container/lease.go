@@ -18,12 +18,14 @@ const (
 	unlimitedLease = 365 * 24 * time.Hour
 	// fenceTimeout is how long the agent waits for a response from the fence.
 	fenceTimeout = 5 * time.Second
-	// fenceLag is how far the deadline that the fence has confirmed may lag behind the latest deadline, when a warm
-	// container starts its program (see updateFence). Some lag is normal, because a warm container's deadline is
-	// renewed only every 3 s.
+	// fenceLag limits how outdated the fence's deadline may be when a warm container starts its program. If the
+	// deadline that the fence has confirmed is more than fenceLag earlier than the latest one, the start waits for a
+	// new confirmation (see updateFence). Some lag is normal, because a warm container's deadline is renewed only every
+	// 3 s.
 	fenceLag = 5 * time.Second
-	// fencedFor is how much time must be left until the deadline that the fence has confirmed, when a warm container
-	// starts its program (see updateFence).
+	// fencedFor decides whether a warm container may start its program without waiting for the fence. The last deadline
+	// that the fence has confirmed must be at least this far in the future. Otherwise the agent first waits until the
+	// fence confirms the latest deadline (see updateFence).
 	fencedFor = 3 * time.Second
 )
 
@@ -49,8 +51,8 @@ type lease struct {
 	until time.Duration
 }
 
-// begin sets the container's deadline from l.current, or to unlimitedLease from now if l.current is nil. The method
-// extend applies later renewals.
+// begin sets the container's first deadline to the task's current deadline. If the task has none, the container's
+// deadline is one year from now. Later renewals go through l.extend.
 func (l *lease) begin() {
 	if l.current == nil {
 		l.extend(fence.Boottime() + unlimitedLease)
@@ -65,7 +67,7 @@ func (l *lease) end() time.Duration {
 	return l.until
 }
 
-// extend sets the container's deadline to end if that is later than the current deadline. It reports whether the
+// extend moves the container's deadline to the given time, but only if that time is later. It reports whether the
 // deadline has changed.
 func (l *lease) extend(end time.Duration) bool {
 	l.mu.Lock()
@@ -93,11 +95,11 @@ func (l *lease) renewFence(end time.Duration) {
 }
 
 // updateFence sends the latest deadline to the fence when a warm container is about to start its program. The program
-// may start only if the fence has confirmed a deadline. To save time, updateFence does not wait for a new confirmation
-// if the last confirmed deadline meets both of these conditions:
+// may start only if the fence has confirmed a deadline, so updateFence normally waits for a confirmation. To save time,
+// it skips the wait if the fence has already confirmed a deadline that meets both of these conditions:
 //
-//	latest - confirmed <= fenceLag
-//	confirmed - now >= fencedFor
+//   - It is at most fenceLag (5 s) earlier than the latest deadline.
+//   - It is at least fencedFor (3 s) in the future.
 //
 // In that case the fence still gets the latest deadline within a second. If the agent dies in that second, the older
 // deadline applies, and the restarted agent has less time to adopt the container.

@@ -21,7 +21,8 @@ const (
 	// firstReconnectPoll is the first interval at which the agent checks whether a container still has processes, while
 	// it waits for ecs-init to reconnect.
 	firstReconnectPoll = 5 * time.Millisecond
-	// longestReconnectPoll is the limit to which that interval grows. It is also the pause after a failed reconnect.
+	// longestReconnectPoll is the longest interval between those checks. The interval starts at firstReconnectPoll and
+	// grows. The agent also pauses for longestReconnectPoll after a failed reconnect.
 	longestReconnectPoll = 100 * time.Millisecond
 	// adoptTimeout is how long a restarted agent waits for the ecs-init of a running container to reconnect. ecs-init
 	// tries to connect at least once a second.
@@ -56,16 +57,17 @@ type link struct {
 	// conn is the current connection to ecs-init. It is nil while ecs-init is not connected.
 	conn   atomic.Pointer[initConn]
 	report initReport
-	// started is closed when ecs-init reports the program's start. If no start is ever reported, started is closed
-	// right after the channel done.
+	// started is closed when ecs-init reports that the program has started. If that report never comes, the channel is
+	// closed anyway, just after link.done is closed.
 	started chan struct{}
 	// done is closed when ecs-init has reported how the program ended, or when the connection to ecs-init is lost for
 	// good.
 	done chan struct{}
 }
 
-// initReport holds what ecs-init has reported about the program. The goroutine that runs link.follow writes the fields
-// before it closes link.started or link.done.
+// initReport holds what ecs-init has reported about the program. Only the goroutine that runs link.follow writes the
+// fields. Other goroutines may read the field started once the channel link.started is closed, and all fields once
+// link.done is closed.
 type initReport struct {
 	started *initwire.Started
 	failed  *initwire.Failed
@@ -112,9 +114,9 @@ func (k *link) send(m initwire.Message) error {
 	return nil
 }
 
-// follow reads the messages from ecs-init, and waits for a new connection if one breaks. It stops reading when ecs-init
-// has reported how the program ended, or can no longer reconnect. No other goroutine writes the program's output to the
-// sink.
+// follow reads the messages from ecs-init until ecs-init reports how the program ended. If the connection breaks,
+// follow waits for ecs-init to reconnect. It gives up if the container has ended or its lease is about to expire. Only
+// this goroutine writes the program's output to k.sink.
 func (k *link) follow(l *initConn) {
 	for {
 		err := k.listen(l)
@@ -209,8 +211,8 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, received
 	skipLost(to, received, offset)
 	if known := *received - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sinkErr == nil {
-			// *received is advanced below despite the error. It must match the writer's own count of bytes, and the
-			// writer also counts the bytes of a failed write.
+			// Despite the error, *received is advanced below, because the writer also counts the bytes of a failed
+			// write. Otherwise the next call would report these bytes as lost, and the writer would count them twice.
 			k.report.sinkErr = err
 		}
 		*received += int64(len(data)) - known
@@ -306,9 +308,9 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	return nil, nil
 }
 
-// resume continues the communication with ecs-init on a new connection. The parameters are positions in the program's
-// output: the agent has the bytes before received, and has acknowledged the bytes before acked. ecs-init resends
-// everything after acked, so that no output is lost if the agent restarts.
+// resume continues the communication with ecs-init on a new connection. The last two parameters are offsets in the
+// program's output: how much the agent has received, and how much of that it has acknowledged to ecs-init. ecs-init
+// resends all output that was not acknowledged, so that none is lost if the agent restarts.
 func (k *link) resume(l *initConn, received, acked initwire.Position) error {
 	if err := l.begin(k.life, acked); err != nil {
 		l.close()
@@ -321,16 +323,19 @@ func (k *link) resume(l *initConn, received, acked initwire.Position) error {
 		k.disconnect(l)
 		return err
 	}
-	// If some output was lost, tell k.sink now. A gap is otherwise noticed only when more output arrives, which may
-	// never happen. This must be the last step of resume. If resume failed afterwards, the next reconnect would report
-	// the same gap again.
+	// ecs-init's Hello says at which offset it continues the output. If the agent has fewer bytes than that, the bytes
+	// in between are lost. Report the loss to k.sink now, because the program may never write more output that would
+	// reveal it.
+	//
+	// This must be the last step of resume. If a later step failed, the next reconnect would report the same loss
+	// again.
 	skipLost(k.sink.Stdout, &l.received.Stdout, l.hello.Stdout)
 	skipLost(k.sink.Stderr, &l.received.Stderr, l.hello.Stderr)
 	return nil
 }
 
-// reasonToGiveUp returns the reason to stop waiting for ecs-init to reconnect, or nil if there is none. until is the
-// time (CLOCK_BOOTTIME) at which the wait ends.
+// reasonToGiveUp returns an error if the agent should stop waiting for ecs-init to reconnect, and otherwise nil. The
+// parameter until is the deadline for that wait, on the clock CLOCK_BOOTTIME.
 func (k *link) reasonToGiveUp(until time.Duration) error {
 	if cause := context.Cause(k.life); cause != nil {
 		return cause

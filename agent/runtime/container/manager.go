@@ -23,8 +23,9 @@ import (
 type Driver interface {
 	// Build makes a container without starting it. The new container replaces an earlier container of the same attempt.
 	Build(ctx context.Context, p Plan) (Backend, error)
-	// Find returns the container that a record describes, and the attempt ID with which the container was built. For a
-	// warm container, that ID is a placeholder. The error is runtime.ErrGone if this agent has no such container.
+	// Find returns the container that a record describes, and the attempt ID with which the container was built. A warm
+	// container is built before it has a task, so its attempt ID is made up. The error is runtime.ErrGone if this agent
+	// has no such container.
 	Find(ctx context.Context, r Record) (Backend, task.AttemptID, error)
 	// List returns this agent's containers of tasks and its reference containers. A reference container runs no
 	// program, and only supplies the configuration for containers that are started without Docker.
@@ -46,7 +47,8 @@ type Config struct {
 	Hosts *allowlist.Service
 	// StartFailed receives the error of every container that could not be built or launched.
 	StartFailed func(error)
-	// When Life ends, all goroutines that serve the containers end. The containers themselves keep running.
+	// Life is the context of all goroutines that serve the containers. Cancelling it ends those goroutines, but the
+	// containers keep running.
 	Life *Lifetime
 	Log  *slog.Logger
 }

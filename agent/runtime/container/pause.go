@@ -31,7 +31,8 @@ const (
 	// to end. It is shorter than the control node's timeout for the request. The control node therefore gets an error
 	// instead of a timeout. The error says that nothing was done, so the control node can safely retry.
 	pausedCallTimeout = 15 * time.Second
-	// backlogCheckInterval is how often the agent measures the backlog of messages that a frozen ecs-init has not read.
+	// backlogCheckInterval is how often the agent checks its send buffer to a frozen ecs-init. Messages pile up there,
+	// because ecs-init can't read them. If the buffer is more than half full, the pause ends with errBacklog.
 	backlogCheckInterval = 250 * time.Millisecond
 )
 
@@ -43,7 +44,8 @@ var (
 	errResumed = fmt.Errorf("%w: its container was ended or resumed from outside", runtime.ErrSaveLater)
 )
 
-// pause tracks whether the agent has frozen a container. A container has at most one pause at a time.
+// pause tracks the period during which the agent keeps a container frozen. These periods never overlap: a second pause
+// of the same container waits until the first has ended.
 type pause struct {
 	mu        sync.Mutex
 	done      chan struct{} // done is closed when the pause ends. It is nil while there is no pause.
@@ -51,8 +53,8 @@ type pause struct {
 	killAtEnd bool // killAtEnd means that the pause ends by killing the container instead of thawing it.
 }
 
-// setKillAtEnd makes the current pause end by killing the container instead of thawing it. It calls announceKill,
-// always before the kill, and returns true.
+// setKillAtEnd arranges for the container to be killed instead of thawed when the current pause ends. It calls
+// announceKill and returns true. The kill cannot happen until announceKill has returned.
 //
 // ctx must be the context of the pause. If ctx has already ended, setKillAtEnd returns false and the container is not
 // killed.
@@ -71,8 +73,9 @@ func (p *pause) killsAtEnd() bool {
 	return p.killAtEnd
 }
 
-// begin waits until no other pause is in progress, and then begins a new pause. It stores the function cancel, which
-// p.interrupt calls to abort the pause.
+// begin records that a pause of the container has begun. If another pause is in progress, begin first waits for it to
+// end. It does not freeze the container itself. The callback "cancel" must abort the new pause, and is called if the
+// pause is interrupted.
 func (p *pause) begin(ctx context.Context, cancel context.CancelCauseFunc) error {
 	for p.await(ctx) == nil {
 		p.mu.Lock()
@@ -197,8 +200,8 @@ func (f freezer) checkFrozen(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// keepFrozen freezes the container and then closes the channel frozen. It thaws the container when ctx ends. If the
-// container cannot be frozen or cannot stay frozen, keepFrozen cancels ctx by calling fail.
+// keepFrozen freezes the container, and thaws it when ctx ends. It closes the given channel once the freeze has taken
+// effect. If the container cannot be frozen or cannot stay frozen, keepFrozen calls fail(err), which must cancel ctx.
 func (f freezer) keepFrozen(ctx context.Context, fail context.CancelCauseFunc, frozen chan<- struct{}) {
 	l := f.link.conn.Load()
 	switch {

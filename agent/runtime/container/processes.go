@@ -24,8 +24,9 @@ type processes struct {
 	cpuBefore time.Duration // cpuBefore is the CPU time that the container used before its program started.
 	// startWeight is the cgroup CPU weight that the container had while it was starting, or 0 if that is not known.
 	startWeight int64
-	// oldInit is true if the container's ecs-init is of an earlier release, which can't stay frozen for longer than one
-	// lease. Record.LongPauses stores the opposite value.
+	// oldInit is true if the container's ecs-init is from an earlier release. Such a container must not stay frozen for
+	// longer than one lease, because its ecs-init would then find the lease expired and end the program. The field is
+	// stored as Record.LongPauses = !oldInit.
 	oldInit bool
 }
 
@@ -90,9 +91,9 @@ func (p *processes) hadOOMKill() bool {
 	return err == nil && n > 0
 }
 
-// written does what runtime.Container.Written describes. It counts the files itself where it
-// can. The engine would count sparse files with their whole length, and would leave out volumes
-// and files that were deleted while they are open.
+// written returns how much disk space the running container's files occupy. That includes volumes, and deleted files
+// that are still open. Asking Docker would miss both, and would count sparse files at their full length. So written
+// scans the files itself. If it can't find the writable layer's directory, it asks the backend for that layer's size.
 func (p *processes) written(ctx context.Context) (runtime.Written, error) {
 	pids, err := cgroup.Pids(p.cgroup)
 	if err != nil {
@@ -114,8 +115,8 @@ func (p *processes) written(ctx context.Context) (runtime.Written, error) {
 		case m.Point == "/":
 			n, failed := p.backend.LayerSize(ctx, upper)
 			use.bytes, use.inodes, err = use.bytes+n.Bytes, use.inodes+float64(n.Inodes), errors.Join(err, failed)
-		// The agent's own directory is not counted. Under gVisor the mount looks writable, but the program can't write
-		// to it.
+		// The next case skips /.ecs, the directory that the agent mounts into the container. The program can't write to
+		// it, although the mount looks writable under gVisor.
 		case m.Point == initwire.Dir:
 		case m.Writable && filepath.IsAbs(m.Source): // These are volumes, and mounted files in /etc.
 			err = errors.Join(err, use.tree(ctx, files.path("root"), strings.TrimPrefix(m.Point, "/")))
@@ -131,8 +132,9 @@ func (p *processes) hasMounts(pid int) bool {
 	if !p.inGVisor() {
 		return p.contains(pid) && isPID1(pid)
 	}
-	// Only gVisor's file server has the container's directory among its mounts. Search for the directory's name,
-	// because symbolic links in the image can change the mount point.
+	// The agent creates a host directory for each container, and has it mounted in the container. Among gVisor's
+	// processes, only the file server has that mount. Search for the name of the host directory (p.dirName) rather than
+	// for the mount point, because a symbolic link in the image can move the mount point.
 	mounts, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid)) // the process may have ended
 	return strings.Contains(string(mounts), "/"+p.dirName+" ")
 }

@@ -14,22 +14,26 @@ import (
 const (
 	// maxRemovals is how many containers RemoveAll removes at once.
 	maxRemovals = 4
-	// manyRemovals is the number of containers above which killIfMany postpones their removal. The engine removes that
-	// many containers in about a second.
+	// manyRemovals is about how many containers the engine can remove in a second. If there are more than that to
+	// remove, killIfMany saves time by only killing their processes. The containers are removed later.
 	manyRemovals = 16
 )
 
 // Summary is a container in a listing.
 type Summary struct {
 	ID string
-	// AttemptID is the ID with which the container was built. It is zero if that ID is not known.
+	// AttemptID is the attempt ID that the container was given when it was created. For a warm container, that is only
+	// a placeholder. AttemptID is zero if the ID is not known.
 	AttemptID task.AttemptID
 	Exited    bool
 }
 
-// RemoveUnclaimed removes the containers in found that the agent no longer needs (see unclaimed), and returns how many
-// it has removed. If quickly is true and there are more than manyRemovals of them, it only kills them where it can, and
-// leaves their removal to a later call.
+// RemoveUnclaimed goes through the given containers and removes those that the agent no longer needs. It returns how
+// many it has removed. The callback keep reports whether an attempt still needs its container.
+//
+// Removing many containers takes seconds. If the flag "quickly" is set and more than 16 containers (manyRemovals) are
+// to be removed, RemoveUnclaimed only kills their processes, and leaves the removal to a later call. A container that
+// it fails to kill is still removed now.
 func (m *Manager) RemoveUnclaimed(ctx context.Context, found []Summary, keep func(task.AttemptID) bool, quickly bool) (int, error) {
 	ids, unread := m.unclaimed(found, keep)
 	if unread != nil {
@@ -53,9 +57,11 @@ func (m *Manager) Claims(t task.AttemptID, keep func(task.AttemptID) bool) bool 
 	return keep(t)
 }
 
-// killIfMany saves time when there are so many containers to remove that it would take seconds, as after a burst of
-// tasks. It then only kills their processes, and returns the IDs of the containers that it could not kill. If there are
-// few containers, it returns all IDs. The caller must remove the returned containers now.
+// killIfMany takes the IDs of unneeded containers, and returns those that the caller must remove now. If there are at
+// most 16 (manyRemovals), it returns all of them.
+//
+// With more than that, as after a burst of tasks, the removal would take seconds. So killIfMany just kills their
+// processes, and returns only the containers that it could not kill. A later cleanup removes the killed ones.
 func (m *Manager) killIfMany(ctx context.Context, ids []string) []string {
 	if len(ids) <= manyRemovals {
 		return ids
@@ -119,7 +125,9 @@ func (m *Manager) unclaimed(found []Summary, keep func(task.AttemptID) bool) (id
 			case !known:
 				t, ok = recorded[c.ID]
 			case !keep(attempt):
-				// It is safe to forget the container already. If its removal fails, the next Reap tries again.
+				// The container's attempt is over, so delete its entry from m.warmAttempts now, before the container is
+				// removed. If the removal fails, the next Reap still finds that the container is not needed, and tries
+				// again.
 				m.warmAttempts.remove(t)
 				ok = false
 			default:

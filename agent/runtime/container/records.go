@@ -29,23 +29,24 @@ type Record struct {
 	// CPU is the processor time that the container used before its program started.
 	CPU    time.Duration `json:"cpu,omitempty"`
 	GVisor bool          `json:"gvisor,omitempty"`
-	// Direct is set for a container that the agent started without Docker. It is the path of the directory that package
-	// direct has made for the container.
+	// Direct is the path of the container's own directory if the agent started the container without Docker (see the
+	// package "direct"). It is empty for a Docker container.
 	Direct string `json:"direct,omitempty"`
-	// Reference identifies the reference container, which is the Docker container whose configuration was copied to
-	// start this container without Docker. A reference container has a made-up attempt ID, and Reference is the Task
-	// field of that ID.
+	// Reference holds the made-up task ID of the reference container, such as "template-abc". The reference container
+	// is the Docker container whose configuration the agent copied in order to start this container without Docker.
 	Reference string `json:"template,omitempty"`
 	// StopSignal is the stop signal that the image specifies.
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // Port is set only if the container has a network.
-	// SharedReference is set instead of Reference if the reference container has a different image than this container.
-	// The separate field protects against a downgrade. An earlier release of the agent assumes that both containers
-	// have the same image, so it would save this container's files on top of the wrong image. Because Reference is
-	// empty, such a save fails instead.
+	// SharedReference is set instead of Reference if this container and its reference container have different images.
+	//
+	// It is a separate field in case the agent is downgraded. An earlier release assumes that this container has the
+	// image of the container named in Reference. It would therefore save this container's files on top of the wrong
+	// image. With Reference empty, the save fails instead.
 	SharedReference string `json:"shared_template,omitempty"`
-	// StartWeight is the cgroup CPU weight that the container had while it was starting. It can be higher than the
-	// program's own weight, so that the start is fast (see StartMilliCPU).
+	// StartWeight is the cgroup CPU weight that the container had while it was starting. To speed up the start, it can
+	// be higher than the weight at which the program runs later (see StartMilliCPU). It is recorded because the agent
+	// computes all later weights by scaling this one.
 	StartWeight int64 `json:"start_weight,omitempty"`
 	// LongPauses is true if the container may stay frozen for longer than one lease, which depends on its version of
 	// ecs-init. The agent keeps renewing the lease of a frozen container, but ecs-init cannot read the renewals until
@@ -64,9 +65,11 @@ type Port struct {
 	Bridge  int        `json:"bridge"`
 }
 
-// attemptsByContainer maps each container's ID to the attempt that the container belongs to. It reads only the records
-// of the attempts for which keep returns true. It skips a damaged record silently, because Manager.Adopt logs the
-// damage. It returns an error if a record can't be read for another reason.
+// attemptsByContainer maps container IDs to their attempts. It reads them from the Record files on disk, but only for
+// the attempts for which keep returns true.
+//
+// A damaged file is skipped silently, because the agent logs the damage when it tries to take over that attempt. If a
+// file can't be read for another reason, attemptsByContainer returns an error.
 func (h *Dirs) attemptsByContainer(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
 	found := map[string]task.AttemptID{}
 	_, err := h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
@@ -94,8 +97,8 @@ func (h *Dirs) HasAttempts() (some bool) {
 	return some
 }
 
-// eachRecord calls do with the record of each attempt for which keep returns true. It skips damaged records, and
-// reports whether there were any.
+// eachRecord passes each attempt's record to the callback "do", but skips the attempts for which the filter "keep"
+// returns false. It also skips damaged records, and reports whether it found a damaged one.
 func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID, Record)) (damaged bool, err error) {
 	entries, err := os.ReadDir(h.root)
 	if errors.Is(err, fs.ErrNotExist) {

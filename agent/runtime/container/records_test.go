@@ -64,8 +64,8 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 }
 
 // Only an attempt's record file says which warm container the attempt was given. If that file is missing, the attempt
-// might be running in any warm container from before the agent's restart. Manager.Adopt must remove each such
-// container, unless the Record of another attempt names it.
+// might be running in any warm container from before the agent's restart. So Manager.Adopt must remove all those
+// containers, except the ones that another attempt's record file names.
 func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
 	warm := func(id string) Summary {
 		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
@@ -154,7 +154,9 @@ func TestFindSeesChangesSinceItsListing(t *testing.T) {
 	}
 }
 
-// A record can outlive its container's directory. Dir.Path is then empty, and must not be taken for a relative path.
+// A container's record is the file that describes it to a restarted agent. If only this file is left, Dir.Path is
+// empty. Remove normally also deletes the directory Path + historySuffix. With an empty Path it must not, because that
+// path would point into the working directory.
 func TestRemovingARecordWithoutADirectorySparesTheWorkingDirectory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir(historySuffix, 0o700); err != nil {

@@ -61,16 +61,17 @@ func (s saver) Origin(ctx context.Context) (origin runtime.Origin, err error) {
 	return origin, err
 }
 
-// engineLayers pairs the layers of an image with the engine's directories for those layers. diffIDs holds the layers'
-// digests and begins with the lowest layer. dirs begins with the top layer.
+// engineLayers pairs the layers of an image with the directories in which the engine has unpacked them. diffIDs holds
+// the layers' digests and begins with the lowest layer. dirs begins with the top layer.
 //
-// Layer.Content is set to the layer's chain ID, a hash that also covers all lower layers (see the OCI image
-// specification). The layer's own digest is not enough, because the unpacked directory can depend on the lower layers
-// in two ways:
+// Layer.Content is set to the layer's chain ID, a hash of the layer and all layers below it (see the OCI image
+// specification). The layer's own digest would not identify what is in the directory, because that can depend on the
+// lower layers in two ways:
 //
-//   - BuildKit marks new directories as opaque. On top of different lower layers, such a directory would hide what
-//     those layers have at its path.
-//   - If a layer's tar omits a parent directory, containerd copies that directory's permissions from the lower layers.
+//   - BuildKit marks a directory as opaque if the lower layers don't have it. An opaque directory hides all
+//     lower files at its path. On top of other layers, it could therefore hide files that should be visible.
+//   - If a layer's tar omits a parent directory, containerd copies that directory's permissions from the lower
+//     layers.
 func engineLayers(diffIDs, dirs []string) (layers []runtime.Layer) {
 	if len(diffIDs) != len(dirs) {
 		return nil
@@ -242,15 +243,16 @@ func (s saver) open(ctx context.Context) (from savewriter.Source, err error) {
 	return from, err
 }
 
-// whileRunning calls do with a context that ends when the program ends. whileRunning fails if the program has ended by
-// the time do returns. In that case do may have missed files, because the container or its image may have been removed.
+// whileRunning runs do() with a context that is cancelled when the program ends. If the program has ended by the time
+// do() returns, whileRunning fails. The container or its image may then have been removed, so do() may have missed
+// files.
 func (s saver) whileRunning(ctx context.Context, do func(context.Context) error) error {
 	switch {
 	case os.Geteuid() != 0:
 		return fmt.Errorf("%w: the agent of its node does not run as root: an operator has to start it as root", runtime.ErrCannotSave)
-	// A gVisor container that an earlier release has started can't be saved. If /tmp is empty when a container starts,
-	// gVisor may keep the files that are later written to /tmp in its own memory. The agent can't read them there. Only
-	// newer releases prevent this, by creating initwire.GVisorWorkdir in /tmp.
+	// Refuse to save a gVisor container that was started by an earlier ECS release, because its files in /tmp could be
+	// missed. If /tmp is empty when a container starts, gVisor may keep all of /tmp in its own memory, where the agent
+	// can't read it. The current release avoids this by creating a directory in /tmp before the start.
 	case s.procs.oldInit && s.procs.inGVisor():
 		return fmt.Errorf("%w: an earlier release of ECS has started it in gVisor, which may hide the files in /tmp: use a new task", runtime.ErrCannotSave)
 	case s.procs.cgroup == "":

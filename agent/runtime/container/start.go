@@ -71,8 +71,8 @@ func (c *container) start(ctx context.Context) (phase, error) {
 	}
 	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
 		l.close()
-		// ecs-init has received at most a part of the start request, so the program cannot start. The returned phase is
-		// "running" nevertheless, because that phase begins as soon as the agent tries to send the request.
+		// The program cannot start, because ecs-init has received at most a part of the start request. Return "running"
+		// anyway: that value means only that the agent has tried to send the request.
 		return running, runtime.NotStarted{Err: err}
 	}
 	return running, c.awaitProgram(ctx, l)

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// maxShortages is the maximum size in bytes of a container's shortage file (see addShortage). If another line might
-	// not fit, the file is emptied first.
+	// maxShortages is the maximum size in bytes of a container's shortage file. Each line of that file tells the task's
+	// owner why the agent has killed processes of the task. If another line might not fit, the file is emptied first.
 	maxShortages = 32 << 10
-	// shortageExplains limits when a resource shortage on the node is reported as the reason why a program was killed.
-	// The program must have ended less than this long after the shortage was recorded.
+	// shortageExplains is how long a resource shortage on the node counts as the cause of a SIGKILL. If a program is
+	// killed this long or longer after the shortage was recorded, that shortage is not reported as the reason.
 	shortageExplains = 10 * time.Second
 )
 
@@ -99,8 +99,9 @@ func (h Dir) addShortage(reason string) error {
 	return errors.Join(err, f.Chmod(0o644), f.Close())
 }
 
-// lastShortage returns the last line of the container's shortage file, and the time when that line was added. It
-// returns zero values if the file does not exist.
+// lastShortage returns the latest warning to the task's owner about a lack of resources, such as why the agent has
+// killed processes of the task. It also returns when the warning was written. The warnings are kept in a file, one per
+// line. If that file does not exist, lastShortage returns zero values.
 func (h Dir) lastShortage() (reason string, at time.Time) {
 	path := filepath.Join(h.Path, initwire.Shortages)
 	info, err := os.Stat(path)

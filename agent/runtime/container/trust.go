@@ -56,9 +56,12 @@ func withTrust(env []string) (_, toCopy []string) {
 	return task.WithVariables(env, set), toCopy
 }
 
-// writeTrustFiles writes the certificate files and the wget configuration that the variables of withTrust point to.
-// These files make programs trust the certificate authority with which the proxy p intercepts HTTPS requests. The files
-// go into the directory that is mounted at initwire.Dir, so they never become part of a saved image.
+// writeTrustFiles writes two certificate files and a wget configuration for the container. They make programs trust the
+// certificate authority with which the proxy intercepts HTTPS requests. Programs find the files through environment
+// variables such as SSL_CERT_FILE, which the function withTrust sets.
+//
+// The files go into the directory that is mounted at /.ecs in the container, so they never become part of a saved
+// image.
 func (h Dir) writeTrustFiles(p *allowlist.Proxy) error {
 	authority, roots, err := p.Trust()
 	if err != nil {

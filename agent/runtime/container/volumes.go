@@ -11,8 +11,10 @@ import (
 	securejoin "github.com/cyphar/filepath-securejoin"
 )
 
-// withoutBrokenVolumes returns the configuration of the container's image, as JSON, without the volumes whose paths no
-// longer lead to a directory. Docker Engine could not start an image of the container's files with such a volume.
+// withoutBrokenVolumes removes the broken volumes from config, the JSON configuration of the container's image. A
+// volume is broken if its path no longer leads to a directory in the container, for example because the program has
+// replaced /data with a file. If the container were saved as an image with a broken volume, Docker Engine could not
+// start that image.
 func (f fileSystem) withoutBrokenVolumes(config []byte) ([]byte, error) {
 	var settings map[string]json.RawMessage
 	var volumes map[string]json.RawMessage
@@ -32,7 +34,8 @@ func (f fileSystem) withoutBrokenVolumes(config []byte) ([]byte, error) {
 	return json.Marshal(settings)
 }
 
-// canMountAt reports whether a volume could be mounted at a path in a new container with the same files.
+// canMountAt reports whether a volume could be mounted at the given path, if the container's current files were saved
+// as an image and a new container were started from that image.
 func (f fileSystem) canMountAt(name string) bool {
 	if isGenerated(name) {
 		return true // A path such as /dev/x is created anew, so the container's current files don't matter.

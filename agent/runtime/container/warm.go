@@ -24,14 +24,14 @@ const warmPrefix = "parked-"
 // which no real attempt has.
 func isWarmAttemptID(t task.AttemptID) bool { return t.Attempt == 0 }
 
-// undoTimeout is how long the removal of a warm container that has failed to start may take.
+// undoTimeout is the time limit for removing a warm container after its start has failed.
 const undoTimeout = 10 * time.Second
 
-// warmState holds the state of a warm container, which is started before it has an attempt. To bind the container is to
-// give it to an attempt.
+// warmState holds the state of a warm container, which is started before it has an attempt. Bind later gives the
+// container to an attempt.
 //
-// The container's ecs-init has sent its first message, Hello. It sends nothing more until the agent answers, which
-// happens only when the attempt starts. The agent does send it lease renewals meanwhile.
+// The container's ecs-init has sent its first message, Hello, and sends nothing more until the agent responds. The
+// agent responds only when the attempt starts. Until then, the agent sends only lease renewals.
 type warmState struct {
 	// attemptID is the placeholder ID with which the container was built. It stays the same after Bind, because a
 	// container's labels can't be changed.
@@ -40,12 +40,13 @@ type warmState struct {
 	conn      *initConn
 	gone      chan struct{} // gone is closed when the container can no longer be given to an attempt.
 	ended     chan struct{} // ended is closed when the method watch returns.
-	lost      bool          // lost is true if the container has ended. Read it only after b.ended is closed.
+	lost      bool          // lost is true if the container has ended. Read it only after the channel ended is closed.
 
 	mu    sync.Mutex
 	used  bool // used is true once Remove was called, or Bind has tried to claim the container.
 	bound bool // bound is true once the container has been given to an attempt.
-	// requested is true once the attempt has asked for conn. The method watch must then leave conn open.
+	// requested is true once the attempt has called takeConn to take over the connection to ecs-init. b.watch, which
+	// monitors the connection until then, must leave it open for the attempt.
 	requested bool
 }
 
@@ -94,8 +95,9 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	c.link.conn.Store(l)
 	l.renew(c.lease.end() - task.FenceAhead)
 	c.life.Go(func() { b.watch(c.life, c.link) })
-	// Give the container up as soon as the backend's Wait returns. That also happens if the engine stops, in which case
-	// the engine either ends its containers or loses track of them.
+	// Stop using this warm container as soon as the wait for its end returns, which closes c.judge.ended. The wait also
+	// returns if the engine stops. The container is unusable then too, because the engine either ends its containers or
+	// loses track of them.
 	c.life.Go(func() {
 		select {
 		case <-c.judge.ended:
@@ -107,11 +109,11 @@ func (c *container) prepareWarm(ctx context.Context, b *warmState) error {
 	return nil
 }
 
-// watch waits until a warm container's ecs-init ends, and then marks the container as lost. A waiting ecs-init sends
-// nothing, so any event on its connection means that it has ended.
+// watch waits until a warm container's ecs-init exits or the container is removed, and then marks the container as
+// unusable (b.lost). ecs-init sends nothing while it waits for a task. So if its connection becomes readable, ecs-init
+// has exited.
 //
-// watch also marks the container as lost if the container is removed. If the attempt asks for the connection
-// (takeConn), watch returns and leaves the connection open.
+// When a task starts in the container, takeConn interrupts the wait. watch then returns and leaves the connection open.
 func (b *warmState) watch(life context.Context, link *link) {
 	unwatch := context.AfterFunc(life, b.stopListening)
 	defer unwatch()
@@ -144,18 +146,19 @@ func (b *warmState) markGone() {
 	}
 }
 
-// stopListening makes the method watch return and mark the container as lost, as if ecs-init had ended.
+// stopListening interrupts the read on which b.watch waits. b.watch then marks the container as lost, as if ecs-init
+// had ended. stopListening does nothing if an attempt has already asked for the connection.
 func (b *warmState) stopListening() {
 	b.mu.Lock()
 	asked := b.requested
 	b.mu.Unlock()
-	if !asked { // Once the attempt has asked for the connection, reads on it must not be interrupted.
+	if !asked { // After takeConn, the attempt reads from the connection, and a deadline would break its reads.
 		_ = b.conn.conn.SetReadDeadline(time.Unix(1, 0))
 	}
 }
 
-// takeConn stops the method watch and returns the connection to ecs-init, for the attempt to use. It returns nil if the
-// container has ended.
+// takeConn returns the connection to the warm container's ecs-init, for the attempt to use. It first stops b.watch,
+// which has been monitoring that connection. It returns nil if the container has ended.
 func (b *warmState) takeConn() *initConn {
 	b.mu.Lock()
 	b.requested = true
@@ -234,9 +237,11 @@ func (b *warmState) isBound() bool {
 	return b.bound
 }
 
-// claim reserves the container for the caller, who wants to give it to an attempt. Only the first claim can succeed.
-// first is true if neither claim nor Remove was called before. usable is true if, in addition, the container has not
-// ended.
+// claim reserves the warm container, so that the caller can give it to an attempt. Only one caller can succeed. The
+// results are:
+//   - usable: the claim has succeeded. This is the first claim, and the container has not ended or been
+//     removed.
+//   - first: neither claim nor Remove was called before, though the container may have ended.
 func (b *warmState) claim() (usable, first bool) {
 	b.mu.Lock()
 	first = !b.used
@@ -255,7 +260,8 @@ func (c *container) startWarm(ctx context.Context) (phase, error) {
 		return initMayRun, runtime.ErrWarmGone
 	}
 	c.lease.begin()
-	// Measure the CPU time again, so that ecs-init's handling of lease renewals is not charged to the program.
+	// While the warm container was waiting, ecs-init used CPU time to handle lease renewals. Record the CPU time used
+	// so far, so that it is not charged to the program.
 	c.procs.countCPU()
 	err := c.lease.updateFence(ctx)
 	if err == nil {
@@ -263,8 +269,9 @@ func (c *container) startWarm(ctx context.Context) (phase, error) {
 			err = runtime.NotStarted{Err: err}
 		}
 	}
-	// Check as late as possible that ecs-init is still alive. Up to this point, a dead ecs-init results in ErrWarmGone,
-	// and the attempt can use another container. Once the request is sent, the attempt counts as started.
+	// l.resume sends ecs-init the request to start the program. Check that ecs-init is alive right before that, as late
+	// as possible. If ecs-init is dead now, the error is ErrWarmGone, and the attempt can use another container. Once
+	// the request has been sent, the attempt counts as started.
 	if err == nil && (!l.isAlive() || l.resume(ctx, initwire.Position{}, c.finalRequest(l)) != nil) {
 		err = cmp.Or(context.Cause(ctx), runtime.ErrWarmGone)
 	}

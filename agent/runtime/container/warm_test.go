@@ -17,10 +17,11 @@ import (
 	"ecs/internal/task"
 )
 
-// Cleanup removes a container unless it belongs to an attempt that the agent keeps. After a restart, the agent learns a
-// warm container's attempt only from that attempt's record file. If the file is corrupt, the container seems to have no
-// attempt, and is removed. If the file can't be read at the moment, no warm container is removed, because the file
-// might name any of them.
+// After a restart, the agent removes the containers that none of its attempts needs. Only an attempt's record file
+// tells it which warm container that attempt was given. The test covers two problems with this file:
+//
+//   - The file is corrupt. The warm container then seems to have no attempt, and is removed.
+//   - Reading the file fails. No warm container is removed then, because any of them might be the attempt's.
 func TestUnreadableRecords(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -103,8 +104,8 @@ func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 	}
 }
 
-// The Manager remembers which attempt has been given a warm container. Once the agent no longer needs that attempt, the
-// Manager must forget the container and list it for removal.
+// The Manager remembers which attempt runs in each warm container. When the agent no longer needs an attempt, the
+// Manager must forget that assignment, and report the attempt's container as one to remove.
 func TestClaimsEnd(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
@@ -118,9 +119,11 @@ func TestClaimsEnd(t *testing.T) {
 	}
 }
 
-// warmState.claim must report whether it is called for the first time. Bind, which gives a warm container to an
-// attempt, depends on that result. If the first Bind fails, the Manager forgets the container, so that the container is
-// removed. If a later Bind fails, the Manager must keep the container, because the first attempt may be using it.
+// warmState.claim must report whether a call is the first one. Bind calls claim when it gives a warm container to an
+// attempt, and needs that result if it fails:
+//
+//   - If this was the first claim, no attempt uses the container. The Manager forgets it, so it is removed.
+//   - Otherwise the Manager must keep the container, because the attempt that claimed it first may be using it.
 func TestFailedBindLeavesNoClaim(t *testing.T) {
 	b := &warmState{gone: make(chan struct{})}
 	if usable, first := b.claim(); !usable || !first {
@@ -219,8 +222,8 @@ func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
 func TestCutStartRequestIsNeverCompleted(t *testing.T) {
 	ours, theirs := connect(t)
 	l := newInitConn(ours)
-	// A warm container is connected before it gets a task, so the connection's writer is already running when the start
-	// request is sent.
+	// Start the goroutine that writes queued messages to ecs-init. For a warm container, this goroutine is already
+	// running when the start request is sent, because ecs-init connects before the container gets a task.
 	go l.write()
 	ctx, cancel := context.WithCancel(t.Context())
 	sent := make(chan error, 1)

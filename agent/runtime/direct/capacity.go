@@ -36,12 +36,14 @@ func maxContainers(network string) int {
 	return max(limit, minContainers)
 }
 
-// crowding returns a reason for the node to take no new tasks if reference containers have nearly filled the network
-// bridge. Otherwise it returns "". ports is the number of containers that the bridge can connect.
+// crowding returns a reason for the node to take no new tasks if its network bridge is nearly full because of too many
+// reference containers. Otherwise it returns "". The parameter "ports" is the number of containers that the bridge can
+// connect.
 //
-// The node's container limit leaves only reservedPorts for reference containers. They can need more, because each image
-// in Docker needs its own reference container. Without this check, the scheduler would then send tasks to a node whose
-// bridge is full.
+// A reference container is an idle Docker container whose configuration is copied for tasks. Each image stored in
+// Docker needs its own, which takes a port of the bridge if the tasks have a network. The node's container limit sets
+// aside only 7 ports (reservedPorts) for reference containers. If they take more, the scheduler could send tasks to a
+// node whose bridge is full. This check prevents that.
 func (rs *references) crowding(ports int) string {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -52,7 +54,8 @@ func (rs *references) crowding(ports int) string {
 			taskPorts += ref.users
 		}
 	}
-	// The margin leaves some of the bridge's ports free for containers that start before crowding is called again.
+	// The bridge already counts as full when only 1/16 of its ports are free, because more containers may start before
+	// the next check.
 	margin := ports / 16
 	if referencePorts <= reservedPorts || referencePorts+taskPorts < ports-margin {
 		return ""

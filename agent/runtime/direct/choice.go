@@ -68,13 +68,15 @@ func (c *choice) program() string {
 
 func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAuto }
 
-// startsDirectly reports whether a container with the settings s is started directly, that is, without Docker.
+// startsDirectly reports whether a container with the settings s is started directly, that is, without Docker. Docker
+// is needed in these cases:
+//   - The container has a file system quota or runs in gVisor.
+//   - The container allows setuid programs, and the agent has no_new_privs set. A directly started container
+//     would inherit that flag.
+//   - Docker's default runtime is neither crun nor runc.
 //
-// A container needs Docker if it has a file system quota or runs in gVisor. A container that allows setuid programs
-// also needs Docker if the agent has no_new_privs set, because a directly started container would inherit that flag.
-//
-// If it is not known yet whether direct starts work on this machine, startsDirectly runs the probe and waits for it. It
-// returns an error if c.mode is ModeDirect and direct starts do not work.
+// If it is not known yet whether direct starts work on this machine, startsDirectly first finds out by starting test
+// containers. If direct starts do not work, Docker is used instead, except that ModeDirect makes this an error.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) (bool, error) {
 	isProbe := s.Image != "" && c.testImage.Load() == s.Image
 	if c.wanted() && c.probe.Last() == nil && !isProbe {
@@ -91,7 +93,8 @@ func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker
 }
 
 // startFailed reports a failed container start to c.prober, which then checks whether the node can start containers at
-// all. It does nothing while the OCI runtimes are being tested, because failures are expected then.
+// all. It does nothing while the agent starts test containers to find an OCI runtime that works, because failures are
+// expected then.
 func (c *choice) startFailed(err error) {
 	if image, _ := c.testImage.Load().(string); image == "" {
 		c.prober.StartFailed(err)
@@ -115,8 +118,10 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	if err := oci.CheckParent(); err != nil {
 		return c.explain(err, e)
 	}
-	// Run the probe of direct starts if it has not succeeded yet and is due. Also run it if it has succeeded but
-	// containers now fail to start, for example after an upgrade of Docker.
+	// The probe starts test containers to find out whether direct starts work. Run it in these cases:
+	//   - It has no result yet.
+	//   - It has failed, and it is time to retry.
+	//   - It has succeeded, but containers now fail to start, for example after an upgrade of Docker.
 	if c.probe.Needed() || c.probeSucceeded.Load() && c.prober.Verdict() != nil {
 		c.runProbe(ctx, engine)
 	}
@@ -130,7 +135,8 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	return nil
 }
 
-// explain records in the report e why containers are not started directly. If c.mode is ModeDirect, explain returns the
+// explain reports the reason why containers cannot be started directly (without Docker). It normally stores the reason
+// in e.DirectWhy and returns nil. If the agent is configured to require direct starts (ModeDirect), it returns the
 // reason as an error instead.
 func (c *choice) explain(why error, e *runtime.Engine) error {
 	if c.mode == ModeDirect {
@@ -144,8 +150,9 @@ func (c *choice) explain(why error, e *runtime.Engine) error {
 // for the test until ctx ends.
 func (c *choice) runProbe(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
-		// Starting a container without Docker requires a parent cgroup. If there is none, the agent falls back to
-		// Docker, even for a test container. A test of the OCI runtimes would then prove nothing, so it is skipped.
+		// Skip the test if ecs-tasks.service is not running. That service provides the parent cgroup for containers
+		// that are started without Docker. Without that cgroup, even the test container would be started by Docker, so
+		// the test would say nothing about crun or runc.
 		if oci.CheckParent() != nil {
 			return nil
 		}
@@ -158,8 +165,8 @@ func (c *choice) runProbe(ctx context.Context, engine system.Info) {
 	})
 }
 
-// pickProgram chooses the first OCI runtime that can start a container. An installed runtime may not work: an old crun
-// refuses the container configuration that a new Docker writes.
+// pickProgram tries the installed OCI runtimes (crun, runc), and chooses the first one that can start a container.
+// Being installed is not enough: for example, an old crun refuses the container configuration that a new Docker writes.
 func (c *choice) pickProgram(ctx context.Context, engine system.Info) error {
 	programs, err := ociPrograms()
 	if err != nil {
@@ -172,9 +179,10 @@ func (c *choice) pickProgram(ctx context.Context, engine system.Info) error {
 		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
-		// acquire waits until Docker has started the container whose configuration the test containers copy. Only the
-		// agent's shutdown may interrupt the wait, not ctx. The reason is that the empty image is removed when this
-		// function returns, and the removal would fail while Docker is starting a container from it.
+		// The test containers below copy their configuration from a Docker container, and acquire waits until Docker
+		// has started that container. The wait ignores the cancellation of ctx, and only the agent's shutdown
+		// interrupts it. Returning earlier would be harmful: WithEmptyImage then removes its temporary image, and the
+		// removal fails while Docker is starting a container from that image.
 		if _, err := c.references.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}

@@ -180,8 +180,9 @@ func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) 
 
 // ociConfig reads the OCI configuration in dir, and removes the values that differ from one container to the next.
 //
-// It also cuts the list of rlimits to its first keepRlimits entries. Only a container that was started without Docker
-// has more entries. They set the limits that Docker's containers inherit from the daemon.
+// It keeps only the first keepRlimits rlimits, which are the ones that Docker writes into the configuration. Docker's
+// containers inherit their other limits from the daemon. A container that is started without Docker cannot inherit
+// those, so its configuration has extra entries for them.
 func ociConfig(t *testing.T, dir string, keepRlimits int) (config map[string]any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
@@ -216,7 +217,8 @@ func ociConfig(t *testing.T, dir string, keepRlimits int) (config map[string]any
 	// PATH depends on the image, so it may differ between the two containers. The difference is harmless: this is the
 	// environment of ecs-init, which does not use PATH.
 	process["env"] = slices.DeleteFunc(process["env"].([]any), func(v any) bool { return strings.HasPrefix(v.(string), "PATH=") })
-	// The rlimits that are dropped here are tested elsewhere, by comparing /proc/self/limits in the two containers.
+	// Drop the extra rlimits that only the container started without Docker lists. The test checks them in another way:
+	// it compares /proc/self/limits in the two containers.
 	process["rlimits"] = process["rlimits"].([]any)[:keepRlimits]
 	return config
 }
@@ -231,7 +233,8 @@ func compareConfigs(t *testing.T, c *client.Client, cluster string, byDocker, by
 	}
 	shim, dir := strings.Fields(string(stat))[3],
 		directDirs(t, c, cluster, string(byAgent.request.AttemptID.Task)+".")[0]
-	// The engine always sets the limit on core dumps, and sets nofile if the task asks for it.
+	// Count the rlimits in Docker's configuration, because only those are compared. Docker always sets the limit on
+	// core dumps. It also sets the limit on open files (nofile) if the task asks for one.
 	rlimits := 1 + strings.Count(byAgent.request.Spec.Shape().Ulimits, "nofile")
 	want, got := ociConfig(t, "/proc/"+shim+"/cwd", rlimits), ociConfig(t, dir, rlimits)
 	// The seccomp rules can be compared only for the first container that is started without Docker. In later ones, an
@@ -377,8 +380,9 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	for range 2 { // The second container must see none of the files that the first has written.
 		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
 			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel; "+
-				// The next line tests that rename(2) works on a directory from the image. If it did not work, mv would
-				// copy the directory instead, and readlink would not print the open file's new path.
+				// The next line tests that rename(2) works on a directory from the image. It opens a file, moves the
+				// file's directory, and prints the open file's path, which must be the new one. If rename(2) failed, mv
+				// would copy the directory and delete the original, so the open file would still have its old path.
 				"exec 3</db/old/table; mv /db/old /db/new; readlink /proc/self/fd/3")
 		if exit, out := w.finish(t); exit.Code != 0 || out != "/db/new/table\n" {
 			t.Errorf("got %+v and %q, want an empty volume, and a directory of the image that was renamed", exit, out)
@@ -394,9 +398,11 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	}
 }
 
-// A task is started without Docker, and the agent then restarts in ModeDocker. The agent must keep the task running.
-// Until the task ends, the agent must also keep the idle Docker container whose configuration the task has copied. That
-// container stops Docker from removing the image layers that the task uses.
+// This test starts a task without Docker, and then restarts the agent in ModeDocker. The agent must keep the task
+// running.
+//
+// To start the task, the agent copied the configuration of an idle Docker container (a reference container). The agent
+// must keep that container until the task ends, because it stops Docker from removing the task's image layers.
 func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	c := rootEngine(t)
 	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}

@@ -101,8 +101,9 @@ func (d *driver) build(ctx context.Context, p container.Plan, engine system.Info
 		return nil, err
 	}
 	if unpacked != nil {
-		// An image that the agent has unpacked may reuse the lower layers of a Docker image, unpacked.Base. Let the
-		// reference container run that Docker image, so that Docker does not delete the layers.
+		// The agent has unpacked this image itself, but may have taken its lower layers from the Docker image
+		// unpacked.Base. Docker must not delete those layers. So use that Docker image for the reference container, the
+		// idle container that serves as a template for the new one.
 		shape.Image = unpacked.Base
 	}
 	ref, err := d.references.acquire(ctx, shape, id)
@@ -141,8 +142,8 @@ func (d *driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return &backend{Container: oci.At(r.Direct), driver: d, record: r}, t, nil
 }
 
-// List returns this agent's containers, whether or not Docker has started them. The reference containers, which run no
-// task, are returned separately.
+// List returns this agent's containers, both those that it runs through Docker and those that it runs directly.
+// Reference containers are returned separately. They run no task, and only serve as templates for other containers.
 func (d *driver) List(ctx context.Context) (containers, references []container.Summary, err error) {
 	if containers, references, err = d.fallback.List(ctx); err != nil {
 		return nil, nil, err
@@ -154,8 +155,8 @@ func (d *driver) List(ctx context.Context) (containers, references []container.S
 	dir := filepath.Join(docker.DataDir(engine.Info), d.dirName)
 	ids, err := oci.List(dir)
 	if errors.Is(err, unix.EACCES) {
-		// Starting containers without Docker requires root. An agent that is denied access to the directory is not
-		// root, so it has no such containers.
+		// The directory holds the containers that were started without Docker, which only root can do. Access is
+		// denied, so this agent is not root and cannot have started any.
 		return containers, references, nil
 	}
 	var direct []container.Summary
@@ -234,9 +235,12 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	defer func() {
-		// After a failed start, replace the reference container that this container was copied from. Its files or its
-		// network bridge may be broken. But the task may be at fault instead, and each replacement makes other tasks
-		// wait. The minimum age keeps a task that always fails from causing constant replacements.
+		// This container's configuration was copied from an idle Docker container, the reference container. If the
+		// start fails, replace the reference container, because its files or its network bridge may be broken.
+		//
+		// But the task may be at fault instead, and each replacement makes other tasks wait. So a reference container
+		// is replaced only if it is older than minAgeToReplace. Otherwise a task that always fails would cause constant
+		// replacements.
 		if err != nil && ctx.Err() == nil && time.Since(b.reference.createdAt) > minAgeToReplace {
 			b.driver.references.retire(b.reference)
 		}
@@ -245,9 +249,10 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 		return true, err
 	}
 	port, err := connect(b.Container, b.reference.bridge)
-	// If the network bridge is full, free some ports by removing unused reference containers, and retry. The scheduler
-	// places no more tasks here than the bridge has ports. But reference containers and the containers of ended tasks
-	// hold ports too, so the bridge can be full for a while.
+	// If the network bridge has no free port, remove unused reference containers (idle Docker containers that serve as
+	// templates) to free theirs, and retry. The scheduler places no more tasks here than the bridge has ports. But
+	// reference containers and the containers of ended tasks occupy bridge ports too, so the bridge can be full for a
+	// while.
 	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
 		b.driver.references.removeUnused(ctx, func(ref *reference) bool { return ref.network.name != "" })
 		port, err = connect(b.Container, b.reference.bridge)
@@ -268,11 +273,12 @@ func (b *backend) State(ctx context.Context) (container.State, error) {
 	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
 }
 
-// KilledFromOutside returns SIGKILL if the container's PID 1 was killed by that signal, and otherwise 0. If the exit
-// code is unknown, it assumes SIGKILL when PID 1 has reported the program's start but not its exit.
+// KilledFromOutside returns SIGKILL if that signal killed the container's PID 1 (ecs-init) before PID 1 had reported
+// the program's exit. Otherwise it returns 0. If PID 1's exit code is unknown, SIGKILL is assumed, provided that the
+// program's start was reported.
 //
-// SIGKILL always comes from outside, because the kernel does not let a container's processes send it to their PID 1.
-// Other signals could have come from inside, so they count as an ordinary end of the program.
+// Only SIGKILL is certain to come from outside the container, because the kernel does not let a container's processes
+// send it to their PID 1. Any other signal could have come from inside, so it counts as an ordinary end of the program.
 func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
 	if reported.Exit {
 		return 0, nil

@@ -105,8 +105,9 @@ func TestLostEngineEndsNothing(t *testing.T) {
 	gone(t, pid)
 }
 
-// If ecs-init is killed, it can't report the program's exit, and the agent learns the exit code only from Docker. The
-// agent must treat that as the program's own exit. But if Docker has restarted, the attempt counts as interrupted.
+// The test kills ecs-init, which then can't report the program's exit. The agent gets the exit code (137) from Docker
+// instead, and must report an ordinary exit with that code. But if Docker has restarted in the meantime, the agent must
+// report the attempt as interrupted.
 func TestContainerThatEndsWithoutAWord(t *testing.T) {
 	t.Parallel()
 	skipUnlessRoot(t)
@@ -321,8 +322,9 @@ func TestEveryCallEndsWithItsContext(t *testing.T) {
 		r := g.runtime(t, cluster)
 		o := sleeper(t, c)
 		o.Output = runtime.Sink{Stdout: io.Discard, Stderr: io.Discard}
-		// Create and Start need Docker, so they must fail at a short timeout if it hangs. If only "/wait" or "/kill"
-		// hangs, every call must succeed, so the timeout is long enough for a busy machine.
+		// If Docker hangs in "/create" or "/start", Create or Start must fail when ctx expires, so a short timeout
+		// keeps the test fast. If Docker hangs in "/wait" or "/kill", all calls below must still succeed. They then get
+		// a long timeout, because the machine may be busy.
 		needsEngine, limit := hangs == "/create" || hangs == "/start", time.Minute
 		if needsEngine {
 			limit = 2 * time.Second

@@ -52,9 +52,10 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// If Policy.Closed is true, tasks can't reach any non-public address. false needs testing too, because clusters of
-	// earlier releases use it. This test already runs once per mode, so it uses true in one mode and false in the
-	// other. The setting has nothing else to do with the mode.
+	// Both values of Policy.Closed need testing. If it is true, tasks can reach only public addresses. Clusters of
+	// earlier releases have it set to false. This function already runs twice, once with containers that Docker starts
+	// and once with containers that the agent starts directly. So each run tests one value. Closed is otherwise
+	// unrelated to how containers are started.
 	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {

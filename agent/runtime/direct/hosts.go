@@ -34,8 +34,8 @@ func newAllowlists(cfg Config) *allowlists {
 			Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
 }
 
-// describe records in e whether this node can limit a task's network access to an allowlist of hosts. The answer
-// depends on e.GVisor, so the caller must set that field first.
+// describe sets e.Hosts to whether this node can limit a task's network access to an allowlist of hosts. If the node
+// can't, e.HostsWhy gets the reason. The caller must set e.GVisor first, because the result depends on it.
 func (h *allowlists) describe(engine system.Info, e *runtime.Engine) {
 	var err error
 	switch {

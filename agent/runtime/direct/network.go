@@ -28,8 +28,8 @@ func networkSettingsOf(offer egress.Offer) networkSettings {
 	return networkSettings{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
-// whyUnsupported returns "" if the agent can connect containers to this network itself. Otherwise Docker has to start
-// those containers, and the result says why.
+// whyUnsupported returns the reason why the agent cannot connect containers to this network without Docker, or "" if it
+// can. If there is a reason, Docker has to start the containers that use the network.
 func (n networkSettings) whyUnsupported() string {
 	if n.name == "" {
 		return ""
@@ -44,11 +44,11 @@ func (n networkSettings) whyUnsupported() string {
 	return ""
 }
 
-// networkSettingsFor returns the network settings for a container with the settings s. If the container needs network
-// access, the function first checks the node's Docker network and its firewall rules. The argument network is nil if
-// tasks on this node can't have network access.
+// networkSettingsFor returns the network settings for a new container. If s.Network asks for network access, it first
+// checks the node's Docker network and its firewall rules. Pass a nil network if tasks on this node can't have network
+// access.
 //
-// An oci.Unsupported error means that the agent must leave the container's start to Docker.
+// An oci.Unsupported error means that the agent must let Docker start the container.
 func networkSettingsFor(ctx context.Context, network *egress.Network, s task.Shape) (networkSettings, error) {
 	if s.Network != task.NetworkEgress {
 		return networkSettings{}, nil
@@ -75,11 +75,12 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// openBridge opens the network bridge for containers that are started without Docker. Those containers get copies of
-// the network files of the reference container ref, so openBridge also edits these files:
+// openBridge opens the network bridge for containers that are started without Docker. Those containers copy their
+// resolv.conf and hosts files from ref, an idle Docker container that serves as their template. So openBridge also
+// adapts the two files in ref.Files:
 //
 //   - resolv.conf gets the real name servers, because the containers can't use Docker's built-in one.
-//   - The hosts file loses the line with ref's own IP address, because each container gets its own address.
+//   - The hosts file loses the line with the template's IP address, because each container gets its own.
 //
 // If the bridge is full, the error is egress.ErrFull. All other errors are permanent, and are returned as an
 // oci.Unsupported.

@@ -45,8 +45,8 @@ type onWrite func()
 
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
-// whileFrozen saves the sandbox, and calls the function do while the save keeps the sandbox frozen. To achieve that, it
-// calls do from inside the save's first write.
+// whileFrozen saves the sandbox, and runs the given function while the sandbox is frozen for that save. To get the
+// timing right, it runs the function inside the save's first call of Write.
 func (s *saving) whileFrozen(ctx context.Context, do func()) error {
 	first := true
 	_, err := s.saver().WriteChanges(ctx, onWrite(func() {
@@ -155,7 +155,8 @@ func (s *saving) keepDownloading() (finish func()) {
 			defer file.Close()
 			for last := false; !last; {
 				last = ctx.Err() != nil
-				// Each read is larger than all buffers together, so it succeeds only if the sandbox is still sending.
+				// Read 2 MiB at a time, which is more than can be buffered between the sandbox and this test. So a read
+				// succeeds only if the sandbox is still sending.
 				if _, err := io.CopyN(io.Discard, file, 2<<20); err != nil {
 					s.t.Errorf("a download across the pause: %v", err)
 					return
@@ -166,9 +167,12 @@ func (s *saving) keepDownloading() (finish func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// checkLease freezes a sandbox for longer than its lease. If the lease is renewed meanwhile, the sandbox must survive,
-// and so must uploads, downloads and other requests to it. Without renewals, the sandbox must end. In the long test
-// run, the freeze also exceeds the timeouts of yamux, the library that carries those requests.
+// checkLease checks that a frozen sandbox survives as long as its lease is renewed, even if the freeze lasts for a
+// whole lease period. Uploads, downloads and other requests to the sandbox must survive too. Without renewals, the
+// sandbox must end.
+//
+// With the build tag "long", the freeze lasts 70 s. That also exceeds the timeouts of yamux, the library that carries
+// those requests.
 func (s *saving) checkLease() {
 	ctx, stop := s.t.Context(), s.openWithLease()
 	var calls sync.WaitGroup

@@ -26,9 +26,10 @@ const (
 	referenceIdleTimeout = 5 * time.Minute
 	// maxIdleReferences is how many unused reference containers are kept. The least recently used are removed first.
 	maxIdleReferences = 16
-	// minAgeToReplace limits how often a reference container is replaced. When a container fails to start, the agent
-	// replaces its reference container, but only if that is older than minAgeToReplace. The task may be at fault
-	// instead, and must not cause constant replacements.
+	// minAgeToReplace is how old a reference container must be before a failed start causes its replacement. When a
+	// container fails to start, the reference container that it was copied from may be broken, so the agent replaces
+	// the reference container. But the fault may also lie with the task. The minimum age keeps a task that always fails
+	// from causing constant replacements.
 	minAgeToReplace = 30 * time.Second
 )
 
@@ -42,7 +43,8 @@ const (
 // and networks.
 type reference struct {
 	// shape holds the reference container's settings, as docker.ReferenceShape returns them. shape.Image is empty if
-	// the copies need no image layers from Docker. The reference container then runs docker.EmptyImage.
+	// the containers that copy this configuration use only layers that the agent has unpacked itself. The reference
+	// container then runs an empty image (docker.EmptyImage).
 	shape     task.Shape
 	network   networkSettings
 	attemptID task.AttemptID
@@ -65,8 +67,9 @@ type reference struct {
 	// retired is true if this reference container has failed or ended. New containers then get a new reference
 	// container.
 	retired bool
-	// retryAt is set if containers with these settings have turned out to need Docker. It is the time after which the
-	// agent tries again to start them without Docker, using a new reference container.
+	// retryAt is set if this reference container has shown that containers like it can't be started without Docker.
+	// Docker starts them until retryAt. After that, the agent creates a new reference container and tries again without
+	// Docker.
 	retryAt time.Time
 }
 
@@ -93,11 +96,11 @@ type references struct {
 	usedBy map[string]*reference // usedBy maps a container's id to the reference container that it copies.
 }
 
-// findOrAdd returns the reference container for the given settings, and counts the container with the given id as one
-// of its users.
+// findOrAdd returns the reference container (an idle Docker container whose configuration is copied) for the given
+// settings. It records that the container with the given id uses this reference container.
 //
-// If none matches, findOrAdd adds an entry to rs.all and sets isNew. The caller must then call createInBackground. The
-// creation counts as one more user until it ends, which protects the new entry from removal.
+// If none matches, findOrAdd adds an entry to rs.all and sets isNew. The caller must then call createInBackground.
+// Until that creation ends, the entry's user count is one higher, so that the entry is not removed as unused.
 func (rs *references) findOrAdd(s task.Shape, network networkSettings, id string) (ref *reference, isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -124,7 +127,8 @@ func (rs *references) findOrAdd(s task.Shape, network networkSettings, id string
 	return ref, isNew
 }
 
-// release stops counting the container with the given id as a user of its reference container. It is idempotent.
+// release records that the container with the given id no longer needs its reference container, the idle Docker
+// container whose configuration it has copied. It is idempotent.
 func (rs *references) release(id string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -141,8 +145,9 @@ func (rs *references) retire(ref *reference) {
 	ref.retired = true
 }
 
-// outdated reports whether ref is no longer used for new containers, because ref has failed or ended, or because the
-// machine's network settings have changed.
+// outdated reports whether new containers should no longer copy their configuration from the reference container ref.
+// That is the case if ref has failed or exited. It is also the case if ref has a network, and the machine's network
+// settings have changed since ref was created.
 func (rs *references) outdated(ref *reference) bool {
 	if ref.bridge != nil && ref.network != networkSettingsOf(rs.network.LastOffer()) {
 		return true
@@ -160,12 +165,12 @@ func (rs *references) has(id task.AttemptID) bool {
 	return slices.ContainsFunc(rs.all, func(ref *reference) bool { return ref.attemptID == id })
 }
 
-// takeUnused deletes entries from rs.all and returns them. It takes a reference container that has no users if any of
-// these conditions holds:
+// takeUnused deletes unneeded reference containers from rs.all and returns them. A reference container is unneeded if
+// it has no users and any of these conditions holds:
 //
 //   - It is no longer usable.
 //   - It has been unused for referenceIdleTimeout.
-//   - maxIdleReferences unused ones with a more recent last use are being kept.
+//   - There are too many unused ones. Only the maxIdleReferences most recently used are kept.
 //   - The optional function evict returns true for it.
 func (rs *references) takeUnused(evict func(*reference) bool) (taken []*reference) {
 	rs.mu.Lock()
@@ -187,9 +192,9 @@ func (rs *references) takeUnused(evict func(*reference) bool) (taken []*referenc
 	return taken
 }
 
-// acquire returns the reference container whose configuration a new container can copy, and creates it if necessary. s
-// and id are the new container's settings and id. Unless acquire returns an error, release must be called with the same
-// id later.
+// acquire returns a reference container, an idle Docker container whose configuration a new container can copy. It
+// creates one if necessary. The parameters s and id are the settings and the ID of the new container. If acquire
+// succeeds, the caller must later call release with the same ID.
 func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*reference, error) {
 	network, err := networkSettingsFor(ctx, rs.network, s)
 	if err != nil {
@@ -212,9 +217,10 @@ func (rs *references) acquire(ctx context.Context, s task.Shape, id string) (*re
 	return ref, nil
 }
 
-// prepare starts creating the reference container for the settings s in the background, unless it exists. A later
-// container can then copy its configuration without delay. prepare returns false if containers with these settings are
-// already known to need Docker.
+// prepare makes sure that a reference container with the given settings exists, and creates it in the background if
+// necessary. A reference container is an idle Docker container. By copying its configuration, the agent can later start
+// containers without Docker and without delay. prepare returns false if it is already known that only Docker can start
+// containers with these settings.
 func (rs *references) prepare(s task.Shape) bool {
 	var network networkSettings
 	if s.Network == task.NetworkEgress {
@@ -238,8 +244,9 @@ func (rs *references) prepare(s task.Shape) bool {
 	return !errors.As(ref.err, new(oci.Unsupported))
 }
 
-// createInBackground creates the reference container ref, and then closes ref.ready. Several container starts may be
-// waiting for ref, so cancelling one of them must not stop the creation.
+// createInBackground creates a reference container, and then closes ref.ready. A reference container is an idle Docker
+// container whose configuration is copied to start containers without Docker. Several starts may be waiting for the
+// same one, so the creation has its own goroutine and goes on if a start is cancelled.
 func (rs *references) createInBackground(ref *reference) {
 	rs.life.Go(func() {
 		ref.err = rs.create(rs.life, ref)
@@ -258,7 +265,8 @@ func (rs *references) createInBackground(ref *reference) {
 	})
 }
 
-// create has Docker start the reference container ref, and reads its configuration for other containers to copy.
+// create starts a reference container in Docker, and reads that container's configuration. The agent copies the
+// configuration to start other containers without Docker.
 func (rs *references) create(ctx context.Context, ref *reference) error {
 	if why := ref.network.whyUnsupported(); why != "" {
 		return oci.Unsupported(why)
@@ -332,8 +340,9 @@ func limitsOf(s task.Shape, engine system.Info) oci.Limits {
 	}
 }
 
-// removeUnused removes unused reference containers from Docker. It keeps a few recently used ones for later tasks,
-// unless the optional function evict returns true for them. If a removal fails, the method reap retries it later.
+// removeUnused removes unused reference containers from Docker, but keeps a few recently used ones for later tasks.
+// evict may be nil. If it returns true for an unused container, that container is removed even if it was used recently.
+// If a removal fails, the periodic cleanup (reap) retries it.
 func (rs *references) removeUnused(ctx context.Context, evict func(*reference) bool) {
 	for _, ref := range rs.takeUnused(evict) {
 		if ref.inDocker == nil {
@@ -351,24 +360,29 @@ func (rs *references) removeUnused(ctx context.Context, evict func(*reference) b
 	}
 }
 
-// removeUnusedOfImage removes the unused reference containers that run an image, so that the image can be removed.
+// removeUnusedOfImage removes the reference containers that run the given image and that no other container depends on.
+// A reference container is an idle Docker container that serves as a template. Docker would refuse to remove the image
+// while such a container exists.
 func (rs *references) removeUnusedOfImage(ctx context.Context, image string) {
 	rs.removeUnused(ctx, func(ref *reference) bool { return ref.shape.Image == image })
 }
 
-// needed returns a function that reports whether a reference container must be kept. It must be kept if this process
-// has created it, or if an attempt for which keep returns true may use it.
+// needed returns a function that reports whether a reference container must be kept. That is the case if this agent
+// process has created it, or if an attempt whose own container is being kept may use it. The callback "keep" reports
+// whether an attempt's container is being kept.
 func (rs *references) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
-	// usedByAttempts returns the ids of the reference containers that the attempts' state files name. It returns nil if
-	// a file can't be read. All reference containers are then kept, because any of them may be in use.
+	// usedByAttempts returns the ids of the reference containers that the attempts use, according to their record
+	// files. It returns nil if a file is damaged or can't be read. All reference containers are then kept, because any
+	// of them may be in use.
 	usedByAttempts := sync.OnceValue(func() map[string]bool { return rs.dirs.References(keep) })
 	return func(id task.AttemptID) bool {
 		return rs.has(id) || usedByAttempts() == nil || usedByAttempts()[string(id.Task)]
 	}
 }
 
-// reap removes the reference containers in found that are not needed. It restarts a needed one that has exited, which
-// happens when Docker stops.
+// reap removes each of the given reference containers (idle Docker containers whose configuration is copied for tasks)
+// that is no longer needed. If one is still needed but has exited, reap restarts it. Reference containers exit when
+// Docker stops.
 func (rs *references) reap(
 	ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool,
 ) (err error) {

@@ -180,9 +180,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 // so by starting test containers, and records the results in e. It uses at most a quarter of the time that ctx has
 // left, because Probe's other checks need the rest.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	// If attempts are running, the first call starts no test containers. After a restart, the agent waits for the first
-	// Probe before it connects to the leader and renews its leases. Starting test containers may take seconds on a busy
-	// machine, and the leases could expire meanwhile.
+	// Skip the test containers if this is the agent's first probe since a restart, and attempts are still running. The
+	// agent does not connect to the leader and renew their leases until that probe has finished. Starting test
+	// containers may take seconds on a busy machine, and the leases could expire meanwhile.
 	mayStartTests := r.probed.Swap(true) || !r.dirs.HasAttempts()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -254,8 +254,9 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// If attempts are running, the first call leaves slow removals to the next call. After a restart, the agent may
-	// have to wait for the first Reap before it connects to the leader and renews its leases.
+	// The first call of Reap must be quick if there are attempts on the node, so it leaves slow removals to the next
+	// call. A restarted agent may have to wait for this first call before it connects to the leader, and it can't renew
+	// any lease until then.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.references.needed(keep)
 	if quickly {
@@ -274,15 +275,19 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	return gone, err
 }
 
-// Remove removes an image, and implements runtime.ImageStore. It first removes the unused reference containers that run
-// the image, because Docker keeps an image as long as any container uses it.
+// Remove removes the image named ref. It implements runtime.ImageStore.
+//
+// Docker keeps an image as long as any container uses it, so Remove first removes the image's unused reference
+// containers. A reference container is a Docker container whose configuration the agent copies to start other
+// containers without Docker.
 func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if r.choice.wanted() {
 		if found, err := r.LookUp(ctx, ref); err == nil {
 			r.references.removeUnusedOfImage(ctx, found.ID)
 		} else if !errors.Is(err, runtime.ErrNoImage) {
-			// The lookup fails if the image is damaged. Without the image's id, there is no way to tell which reference
-			// containers run the image. So all unused ones are removed.
+			// The lookup has failed, as it does for a damaged image. Without the image's id, there is no way to tell
+			// which reference containers (idle containers that serve as templates) run the image. So all unused ones
+			// are removed.
 			r.references.removeUnused(ctx, func(*reference) bool { return true })
 		}
 	}
@@ -316,8 +321,9 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 	return removeContainers(ctx, c, cluster, node)
 }
 
-// removeContainers removes the containers of one node, or of all nodes if node is empty. Containers that were started
-// without Docker go first, because they use image layers that belong to the Docker containers.
+// removeContainers removes the containers of one node, or of all nodes if node is empty. It first removes the
+// containers that were started without Docker, and then Docker's containers. The order matters, because the first group
+// uses image layers that belong to the second.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
 	direct, errDirect := removeDirect(ctx, c, cluster, node)
 	others, err := docker.RemoveContainers(ctx, c, cluster, node)

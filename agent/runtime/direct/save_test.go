@@ -36,7 +36,8 @@ type saving struct {
 	isolation task.Isolation
 	deadline  func() time.Duration // deadline gives new sandboxes their lease. If nil, they have none.
 	request   runtime.StartRequest // request is the request that started the current sandbox.
-	// layers holds the layers of the sandbox's image. If it is nil, the next commit exports the image as one layer.
+	// layers holds the layers of the sandbox's image. If it is nil, the next call of s.commit exports all files of that
+	// image as a single layer.
 	layers  [][]byte
 	changes [][]byte // changes holds the layers that saves have added on top of the image.
 	saved   []string // saved holds the digests of the layers in changes.
@@ -202,8 +203,9 @@ func (s *saving) nextGeneration(script string, warm bool) {
 	}
 }
 
-// knownTraps holds two scripts that change files, and the sandbox is saved and replaced after each. They make changes
-// that container engines have saved wrongly, or that the test's random changes would rarely produce.
+// knownTraps holds two shell scripts that change files in ways that are hard to save correctly. Container engines have
+// had bugs with some of these changes, and the test's random changes would rarely produce the others. After each
+// script, the test saves the sandbox and starts a new one from the saved image.
 var knownTraps = []string{`mkdir /traps; cd /traps
 	mkdir -p renamed/sub again/sub deep/sub to-link to-file swap1 swap2; for d in */ */sub; do echo $d >$d/file; done
 	echo shared >renamed/linked; ln renamed/linked deep/linked; ln -s again to-dir; touch kept $(printf %0255d 1)
@@ -219,8 +221,11 @@ var knownTraps = []string{`mkdir /traps; cd /traps
 // checkGenerations checks that saving preserves a sandbox's files. In each round, it changes the files at random and
 // replaces the sandbox with one that starts from the saved image.
 //
-// The second of every three rounds covers three more cases: the sandbox runs in a warm container, a restarted agent
-// takes it over, and the layers of its image are merged into one.
+// The rounds with i = 1, 4, 7 and 10 cover three more cases:
+//
+//   - The sandbox runs in a warm container.
+//   - A restarted agent takes the sandbox over.
+//   - The image from which the sandbox started is exported as a single layer.
 func (s *saving) checkGenerations() {
 	s.open(images.Tree, false)
 	for i := range scale.Of(2, 12) {

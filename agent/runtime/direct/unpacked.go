@@ -78,11 +78,11 @@ func imageGone(err error) error {
 	return err
 }
 
-// handleLostBase checks whether a container's setup has failed because of the image's base. The base is a Docker image
-// whose layers this unpacked image reuses. err is the setup's error, and the receiver may be nil.
+// handleLostBase handles an error from setting up a container. An image that the agent has unpacked may reuse the
+// layers of a Docker image, called its base. If err shows that the base is gone or unusable, handleLostBase returns an
+// "image not found" error. It also marks all images with that base as unusable, so that they are downloaded again.
 //
-// If err shows that the base is gone or unusable, handleLostBase returns an "image not found" error. It also marks all
-// images with this base as unusable, so that they are downloaded again. Any other err is returned unchanged.
+// In all other cases, including when i is nil, it returns err unchanged.
 func (i *unpackedImage) handleLostBase(err error) error {
 	if i == nil || i.Base == "" || !errors.Is(err, runtime.ErrNoImage) && !errors.As(err, new(oci.Unsupported)) {
 		return err
@@ -94,8 +94,8 @@ func (i *unpackedImage) handleLostBase(err error) error {
 // pin protects the image from removal for as long as the container with the directory dir exists. It returns the layers
 // and volumes that the container has to mount.
 //
-// An unpacked image may reuse layers of a Docker image. base describes that Docker image, and pin fails if it lacks one
-// of the reused layers.
+// An unpacked image may reuse layers of a Docker image, which the parameter base describes. pin fails if one of the
+// reused layers is missing from that Docker image.
 func (i *unpackedImage) pin(dir string, base oci.Image) (oci.Image, error) {
 	image := oci.Image{Layers: overlaymount.Layers{Base: i.store.Dir(), Lower: i.Lower(), Options: base.Layers.Options},
 		Volumes: slices.Sorted(maps.Keys(i.settings.Volumes))}

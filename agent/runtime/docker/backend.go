@@ -171,9 +171,11 @@ func (b *backend) KilledFromOutside(ctx context.Context, code int, _ container.R
 // EndedWithEngine reports whether the program may have ended because the Docker daemon stopped. It returns false at
 // once if the program exited with 0 and received no signal from outside.
 //
-// Any other exit may be the daemon's doing, whatever the exit code is. Unless the daemon runs with --live-restore, it
-// signals its containers to end when it stops and when it starts. ecs-init passes that signal to the program, which may
-// then exit with any code. A program may also fail because it can't resolve host names while the daemon is down.
+// In all other cases, the exit code does not help, because a stopping daemon can cause any code:
+//
+//   - Without --live-restore, the daemon sends its containers a signal to end them, both when it stops and when
+//     it starts again. ecs-init forwards that signal to the program, which may then exit with any code.
+//   - A program may fail because it can't resolve host names while the daemon is down.
 func (b *backend) EndedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	if !e.Passed && e.Code == 0 {
 		return false

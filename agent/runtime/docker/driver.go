@@ -140,17 +140,18 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 		}
 	}
 	if p.Resumed {
-		// This matters only under gVisor, where the working directory is otherwise a new directory in /tmp. The engine
-		// might fail to create that directory, because the sandbox may have replaced /tmp before it was saved. setAside
-		// creates the directory instead (initwire.GVisorWorkdir).
+		// Under gVisor, useGVisor has set the working directory to /tmp/.ecs-start, which the engine would have to
+		// create. That could fail for a resumed sandbox, which may have replaced /tmp with a file before it was saved.
+		// So start in "/", and let the call of setAside below create the directory. Without gVisor, the working
+		// directory is "/" already.
 		config.WorkingDir = "/"
 	}
 	if IsReference(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
-		// A reference container must keep running, because the containers that the agent starts without Docker use its
-		// image layers and its network. If it stopped, `docker system prune` could remove the container, the layers and
-		// the network. With this restart policy, a restarted engine starts the container before it serves any request,
-		// including a prune.
+		// This is a reference container: an idle Docker container whose image layers and network are used by the
+		// containers that the agent starts without Docker. It must keep running. If it stopped, `docker system prune`
+		// could remove it, and then the layers and the network. With this restart policy, a restarted engine starts the
+		// container before it serves any request, including a prune.
 		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)

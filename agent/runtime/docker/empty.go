@@ -13,13 +13,14 @@ import (
 	"ecs/agent/runtime"
 )
 
-// EmptyImage is a Docker image without files. It is used for reference containers, which Docker runs only so that the
-// agent can copy their configuration to task containers. A reference container needs no files if the agent itself
-// supplies all the layers of the task containers. An EmptyImage is safe for concurrent use.
+// EmptyImage is a Docker image without files, for use in reference containers. A reference container is one that Docker
+// runs only so that the agent can copy its configuration to task containers. It runs the empty image if the agent has
+// unpacked the tasks' image itself, so that the tasks need no layers from Docker. An EmptyImage is safe for concurrent
+// use.
 type EmptyImage struct {
 	images *Images
-	// tag is the image's name in the engine. After a restart, the agent finds the image again by this name. The name
-	// begins with task.StoredImagePrefix, so a task cannot run the image by giving this name.
+	// tag is the image's name in the engine. After a restart, the agent finds the image again by this name. Tasks can't
+	// run the image by this name, because the agent hides the engine's tags that begin with "ecs.internal/" from them.
 	tag  string
 	mu   sync.Mutex
 	used bool
@@ -44,8 +45,8 @@ func (e *EmptyImage) ID(ctx context.Context) (string, error) {
 	return found.ID, err
 }
 
-// Remove removes the image from the engine, unless a container still uses it. It does nothing if e.ID was never called,
-// because this process has then not used the image.
+// Remove removes the image from the engine, unless a container still uses it. It does nothing if this process has never
+// used the image, that is, has never called the method ID.
 func (e *EmptyImage) Remove(ctx context.Context) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -32,7 +32,8 @@ type Images struct {
 	configs map[string]container.ImageConfig
 }
 
-// NewImages makes an Images without any I/O. It watches the engine's events until life ends.
+// NewImages returns a new Images, and does no I/O. The first call of Inspect starts a goroutine that follows the
+// engine's image events. That goroutine stops when the given Lifetime ends.
 func NewImages(engine *Engine, life *container.Lifetime) *Images {
 	return &Images{engine: engine, life: life, configs: map[string]container.ImageConfig{}}
 }

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// lookupMaxAge is how long a cached image lookup stays valid. The engine's events alone can't keep the cache
-	// current, because Docker 20.10 sends no event when BuildKit moves a name to another image.
+	// lookupMaxAge is how long a cached image lookup stays valid. Entries have to expire, because the engine does not
+	// report every change: Docker 20.10 sends no event when BuildKit gives an existing tag to a different image.
 	lookupMaxAge = 1500 * time.Millisecond
 	// refresh is how often the cached lookups are repeated in the background.
 	refresh = time.Second
-	// keepWanted is how long a name stays in the cache after a task last asked for it.
+	// keepWanted is how long an image name stays in the cache after a task last asked for that image.
 	keepWanted = time.Minute
 	// maxLookups limits the number of cached lookups.
 	maxLookups = 256
@@ -43,8 +43,8 @@ type lookup struct {
 	wanted time.Time // wanted is when a task last asked for this image name.
 }
 
-// get returns the cached image for the name ref. known is false if the entry is missing or has expired. The caller then
-// asks the engine, and passes the answer to put together with version.
+// get returns the cached image for an image name. The result known is false if the entry is missing or has expired. In
+// that case, ask the engine, and cache its answer by calling l.put with the version that is returned here.
 func (l *lookups) get(ref string) (image runtime.NodeImage, known bool, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,8 +77,11 @@ func (l *lookups) put(ref string, image runtime.NodeImage, version uint64) {
 	found.image, found.until = image, now.Add(lookupMaxAge)
 }
 
-// wanted returns the cached image names that should be refreshed, and the cache's version to pass to put. It deletes
-// the names that no task has asked for within keepWanted.
+// wanted returns the cached image names that should be refreshed. Those are the names that a task has asked for in the
+// last minute (keepWanted). It deletes all other names from the cache.
+//
+// The caller passes the returned version to the method put, which discards a refreshed image if the cache was cleared
+// in the meantime.
 func (l *lookups) wanted() (refs []string, version uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,8 +98,9 @@ func (l *lookups) wanted() (refs []string, version uint64) {
 // forget clears the cache.
 func (l *lookups) forget() { l.reset(nil) }
 
-// reset clears the cache. If listening is not nil, reset also records whether the agent now receives the engine's
-// events.
+// reset clears the cache. It also sets l.listening to *listening, unless the pointer is nil. That field says whether
+// the agent is receiving the engine's events about images. The cache stores nothing while the field is false, because
+// the agent would not notice when an image changes.
 func (l *lookups) reset(listening *bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

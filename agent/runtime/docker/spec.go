@@ -59,8 +59,8 @@ func containerConfig(p container.Plan, labels map[string]string) *engineapi.Conf
 // hostConfig returns a container's permissions, limits and mounts. Everything is denied or limited unless p.Shape
 // allows it. If the container has no network, etcFiles are mounted in its /etc.
 //
-// p.Shape holds those settings of a task that can't change once its container has started. No other setting of the task
-// affects the result. So a warm container can run any task with an equal Shape, which StartWarm relies on.
+// p.Shape holds the task settings that can't change once a container has started. No other task setting affects the
+// result. Warm containers rely on this: a container that was started in advance can run any task with the same Shape.
 func hostConfig(p container.Plan, network string, etcFiles []string, engine Facts) *engineapi.HostConfig {
 	s, noInit := p.Shape, false
 	mounts := []mount.Mount{readOnly(p.Dir.Path, initwire.Dir)}
@@ -69,14 +69,15 @@ func hostConfig(p container.Plan, network string, etcFiles []string, engine Fact
 			mounts = append(mounts, readOnly(file, "/etc/"+filepath.Base(file)))
 		}
 	}
-	// caps becomes the container's capability bounding set. It includes Docker's default capabilities, because the
-	// kernel refuses to execute a file that has a capability outside of the bounding set.
+	// caps becomes the container's capability bounding set. Besides the capabilities that the task asked for, it has
+	// those that ecs-init needs, and Docker's defaults. The defaults are included because the kernel refuses to execute
+	// a file that has a capability outside of the bounding set.
 	//
-	// The program still gets only the capabilities that its task asked for. ecs-init drops the extra ones when it
-	// starts the program, and the program can't regain them by executing a file:
+	// The program still gets only the capabilities that its task asked for. ecs-init drops all others when it starts
+	// the program, and the program can't regain them by executing a file:
 	//
 	//   - With no_new_privs, the kernel prevents that (cap_bprm_creds_from_file in Linux's security/commoncap.c).
-	//   - Without no_new_privs, ecs-init also removes the extra ones from the program's bounding set.
+	//   - Without no_new_privs, ecs-init also removes them from the program's bounding set.
 	caps := slices.Concat(initwire.OwnCaps, task.DockerCaps(), s.Caps())
 	slices.Sort(caps)
 	privileges := "no-new-privileges"
@@ -100,11 +101,11 @@ func hostConfig(p container.Plan, network string, etcFiles []string, engine Fact
 	}
 }
 
-// chownInit makes the container's root user the owner of the ecs-init executable, which only its owner may read.
+// chownInit makes the container's root user the owner of the ecs-init executable, so that ecs-init can read that file.
+// Only the owner has read permission. If a process cannot read its own executable, the kernel denies it access to its
+// files under /proc/self (would_dump in Linux's fs/exec.c).
 //
-// The change matters if Docker uses user namespaces, because the container's root user is then not the host's root
-// user. ecs-init must be able to read its own executable. If a process can't, the kernel denies it access to its own
-// files in /proc (would_dump in Linux's fs/exec.c).
+// This matters if Docker uses user namespaces, because the container's root user is then not the host's root user.
 func chownInit(dir container.Dir, engine system.Info) error {
 	// With Docker's option userns-remap, the engine's data directory has the name "UID.GID". These numbers are the
 	// host's ids for the container's root user (moby, daemon.setupDaemonRoot).
@@ -138,8 +139,8 @@ const (
 	minShares, maxShares = 2, 1 << 18
 )
 
-// Limits converts the resource limits in s to the engine's format. It fills in a default for every limit that s leaves
-// open, because the engine takes zero to mean "no limit".
+// Limits converts the resource limits in s to the engine's format. It uses a default for each limit that is not set,
+// because the engine would treat zero as "no limit".
 func Limits(s task.Shape, engine system.Info) engineapi.Resources {
 	want := s.Resources
 	milliCPU := cmp.Or(want.MilliCPU, task.DefaultMilliCPU)

@@ -41,9 +41,11 @@ type Bridge struct {
 	gateway    netip.Prefix // the bridge's own address, with the length of the subnet's prefix
 }
 
-// IP addresses are assigned round-robin, so that RemovePorts has time to clean up after a container before its address
-// is reused. firstTurn is the position at which this process starts, and turns counts the addresses tried since. The
-// start is random, because several agents may share a bridge.
+// Containers get their IP addresses round-robin. This leaves time to clean up an ended container's link, ARP entry and
+// tracked connections before its address is reused.
+//
+// firstTurn is the offset in the address range at which this process starts. It is random, because several agents may
+// share a bridge. turns counts the addresses that this process has tried.
 var (
 	firstTurn = rand.Uint32()
 	turns     atomic.Uint32
@@ -51,8 +53,9 @@ var (
 
 var errSmallSubnet = errors.New("too small to share with the engine")
 
-// CheckSubnet checks that the named network's subnet is large enough to share with Docker. If not, it returns the same
-// error as OpenBridge. It ignores all other faults, because they may last only a moment.
+// CheckSubnet returns an error if the named network's subnet is smaller than a /21. The agent and Docker each assign
+// addresses from one half of the subnet, so a smaller one is not enough. OpenBridge returns the same error in that
+// case. CheckSubnet ignores other errors, such as a missing bridge, because they may be temporary.
 func CheckSubnet(name string) error {
 	if _, err := findBridge(name); errors.Is(err, errSmallSubnet) {
 		return err
@@ -153,8 +156,8 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 	return Port{address, pair.Index, b.index}, err
 }
 
-// addPair creates a veth pair with one end on the bridge and the other end in the network namespace inside. Both ends
-// are still down. addPair also picks the next free IP address for the container.
+// addPair creates a veth pair that connects a container to the bridge, and picks the next free IP address for the
+// container. Both ends of the pair are still down. The parameter inside is the container's network namespace.
 func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *netlink.Veth, address netip.Addr, err error) {
 	for range maxPorts {
 		address = upperAddress(b.gateway, firstTurn+turns.Add(1))
@@ -172,8 +175,9 @@ func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *net
 	return pair, address, err
 }
 
-// upperAddress returns an address in the upper half of an IPv4 subnet. turn is the position within that half, and wraps
-// around before it reaches the broadcast address.
+// upperAddress returns an address in the upper half of an IPv4 subnet. The parameter turn is an index into that half.
+// The index wraps around, and skips the broadcast address. For example, in 10.0.0.0/24, index 0 gives 10.0.0.128, index
+// 126 gives 10.0.0.254, and index 127 gives 10.0.0.128 again.
 func upperAddress(subnet netip.Prefix, turn uint32) netip.Addr {
 	half := uint32(1) << (31 - subnet.Bits())
 	address := subnet.Masked().Addr().As4()
@@ -181,7 +185,8 @@ func upperAddress(subnet netip.Prefix, turn uint32) netip.Addr {
 	return netip.AddrFrom4(address)
 }
 
-// configure enters a namespace and sets up the link there. It must be called in nsthread.Run.
+// configure enters the container's network namespace and sets up the interface there, with its IP address and a default
+// route. It leaves the current thread in that namespace, so it must be called through nsthread.Run.
 func (b *Bridge) configure(inside netns.NsHandle, address netip.Addr) error {
 	if err := netns.Set(inside); err != nil {
 		return err

@@ -18,7 +18,8 @@ import (
 	"ecs/agent/runtime/nsthread"
 )
 
-// ownBridge moves the test into a new network namespace, and makes a bridge there with the address 10.9.0.1/bits.
+// ownBridge moves the test into a new network namespace, and makes a bridge there with the address 10.9.0.1. The
+// argument bits is the prefix length of the bridge's subnet.
 func ownBridge(t *testing.T, bits int) *netlink.Bridge {
 	t.Helper()
 	if os.Geteuid() != 0 {

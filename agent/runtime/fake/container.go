@@ -19,8 +19,8 @@ var (
 	errRemoved = errors.New("the container was removed")
 )
 
-// container is the fake container of one attempt. Code that needs both locks must take the engine's lock first, and
-// then the container's.
+// container is the fake container of one attempt. Code that locks both the engine (e.mu) and the container (mu) must
+// lock the engine first.
 type container struct {
 	e       *Engine
 	number  int64
@@ -53,7 +53,7 @@ type container struct {
 		exit           runtime.Exit
 		exitFail       error
 		run            *Run
-		lease          time.Duration // lease is the time at which the lease ends, or 0 if there is no lease.
+		lease          time.Duration // lease is the Engine.Now value at which the lease ends, or 0 for none.
 		ignoresRenewal bool          // ignoresRenewal is set by Engine.Forget.
 		limit          *time.Timer   // limit fires at the task's run timeout, and again when the grace period ends.
 		limited        bool          // limited is true once the run timeout has started the grace period.
@@ -68,7 +68,8 @@ func newContainer(ctx context.Context, v view, o runtime.StartRequest) *containe
 	v.e.mu.Unlock()
 	c := &container{e: v.e, number: number, node: v.node, tok: o.AttemptID, spec: o.Spec, image: o.Image.ID, done: make(chan struct{}), input: newInput(o.Spec),
 		streams: [2]*stream{newStream(o.Output.Stdout), newStream(o.Output.Stderr)}}
-	// The program outlives the call: it ends by itself, or by Kill, Remove or Crash.
+	// The program must keep running after ctx is cancelled. It runs until it exits, or until its container is killed,
+	// removed or crashed.
 	c.life, c.abort = context.WithCancel(context.WithoutCancel(ctx))
 	return c
 }
@@ -79,7 +80,8 @@ func (c *container) begun() bool {
 	return c.mu.started
 }
 
-// begin starts the program. end is the time at which its lease expires, unless a renewal has already set a later time.
+// begin starts the program. The program's lease expires at the given time, unless a renewal has already set a later
+// one.
 func (c *container) begin(script []string, end time.Duration) error {
 	now := c.e.Now()
 	c.e.mu.Lock()
@@ -152,8 +154,8 @@ func (c *container) finishLocked(exit runtime.Exit, err error) {
 	}
 }
 
-// renew extends the lease until end. Without another renewal, a timer ends the program shortly before that time
-// (task.FenceAhead), even if the agent is gone.
+// renew extends the lease to the given time. Unless the lease is renewed again, a timer ends the program 2 seconds
+// (task.FenceAhead) before the lease expires, even if the agent is gone.
 func (c *container) renew(end time.Duration) {
 	now := c.e.Now()
 	c.e.mu.Lock()

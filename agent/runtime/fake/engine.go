@@ -80,7 +80,7 @@ type Run struct {
 	Lease time.Time
 }
 
-// process represents one process of an agent. Orphan closes dead to simulate the end of the process.
+// process represents one process of an agent. To simulate the death of the process, Engine.Orphan closes its channel.
 type process struct{ dead chan struct{} }
 
 var _ runtime.Runtime = (*Engine)(nil)

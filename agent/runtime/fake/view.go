@@ -19,8 +19,8 @@ type view struct {
 	process *process
 }
 
-// call simulates one call to the engine, which takes time and may fail. After the end of
-// the agent's process it blocks until ctx ends.
+// call simulates one call to the engine, which takes time and may fail. If the simulated agent process has died, the
+// call blocks until ctx ends.
 func (v view) call(ctx context.Context, takes time.Duration) error {
 	err := wait.Sleep(ctx, takes)
 	if v.dead() {

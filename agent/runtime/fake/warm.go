@@ -26,7 +26,8 @@ type warmState struct {
 	fence *time.Timer // fence ends the container before its lease expires. It is nil without a lease.
 }
 
-// warmContainer implements runtime.WarmContainer. It is the handle of the agent process that started the container.
+// warmContainer implements runtime.WarmContainer. It controls one warm container on behalf of the simulated agent
+// process that started it.
 type warmContainer struct {
 	view
 	c *container
@@ -83,8 +84,8 @@ func (b *warmState) alive() bool {
 	return !b.dead
 }
 
-// renew extends the warm container's lease until end. Without another renewal, a timer ends the container shortly
-// before that time (task.FenceAhead).
+// renew extends the warm container's lease. The parameter end is the new expiry time. Unless the lease is renewed
+// again, a timer kills the container 2 seconds (task.FenceAhead) before that time.
 func (b *warmState) renew(e *Engine, end time.Duration) {
 	now := e.Now()
 	b.mu.Lock()
@@ -162,7 +163,7 @@ func (p warmContainer) Remove(ctx context.Context) error {
 		return nil
 	}
 	p.e.mu.Lock()
-	b.by = nil // Reap skips the warm containers that an agent process holds. It may now remove this one.
+	b.by = nil // Reap, the cleanup of unclaimed containers, skips this container while b.by is set.
 	p.e.mu.Unlock()
 	return p.handle(p.c).Remove(ctx)
 }

@@ -51,7 +51,8 @@ type clientEntry struct {
 type call struct {
 	request
 	sent bool
-	// response passes the response to the waiting caller, and has a buffer of one. It is nil if no caller waits.
+	// response is the channel on which the caller waits for the result. Its capacity is 1. It is nil if no caller
+	// waits.
 	response chan response
 }
 
@@ -228,8 +229,9 @@ func (c *Client) forget(id string) {
 	delete(c.mu.entries, id)
 }
 
-// resume prepares for a new connection. It queues each unanswered request again if a caller still waits for the
-// response. It also resends all accepted entries, because the fence process may have restarted and lost them.
+// resume prepares for a new connection to the fence process. It queues each unanswered request again if a caller still
+// waits for the response. It also resends the entry of every container that the fence has already agreed to watch,
+// because the fence process may have restarted and lost these entries.
 func (c *Client) resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -253,7 +255,8 @@ func (c *Client) resendLocked(entry *clientEntry) {
 }
 
 // takeUnsent returns the requests that have not been sent yet, and marks them as sent. The queued requests come first,
-// oldest first. They are followed by new opRenew requests for all pending renewals.
+// oldest first. After them come opRenew requests, which takeUnsent creates for the deadlines that have been extended
+// but not sent yet.
 func (c *Client) takeUnsent() (requests []request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -313,7 +316,8 @@ func (c *Client) handleResponse(resp response) {
 }
 
 func (c *Client) confirmLocked(id string, deadline time.Duration) {
-	// If the entry is not accepted yet, Client.Add is still waiting for its response, and will set confirmed itself.
+	// entry.accepted is false while Client.Add is still waiting for the fence's response. Such an entry is skipped,
+	// because Add sets entry.confirmed itself when the response arrives.
 	if entry := c.mu.entries[id]; entry != nil && entry.accepted {
 		entry.confirmed = deadline
 	}
@@ -331,11 +335,11 @@ func (c *Client) handleResendResultLocked(e Entry, err error) {
 		// The entry's deadline has passed or its processes were killed, so there is nothing left to renew.
 		delete(c.mu.entries, e.ID)
 	} else if entry := c.mu.entries[e.ID]; entry != nil {
-		// The fence has refused the entry for another reason. Marking the entry for renewal makes the client resend it
-		// a little later, instead of immediately:
-		//  1. The entry's deadline goes out with the next renewals.
-		//  2. The fence process does not have the entry, so it lists the id in response.Lost.
-		//  3. handleResponse resends the entry.
+		// The fence has refused the entry for another reason, so retry it, but not immediately. Setting renewalPending
+		// causes a later retry:
+		//  1. The client's next renewal request includes this entry.
+		//  2. The fence does not have the entry, so its response lists the entry's ID as lost.
+		//  3. handleResponse resends every entry that is listed as lost.
 		entry.renewalPending = true
 	}
 }

@@ -70,8 +70,9 @@ func (s *Server) keepKilling(ctx context.Context, e *entry) {
 	}
 }
 
-// storeKillMarker writes killMarker to the file of an entry whose kill has started. A restarted server then continues
-// the kill, even if the client tries to extend the container's deadline.
+// storeKillMarker records on disk that the server has started to kill a container. It overwrites the container's stored
+// deadline with the special value killMarker. If the server restarts, it then continues the kill, even if the client
+// tries to extend the deadline.
 func (s *Server) storeKillMarker(e *entry) {
 	s.filesMu.Lock()
 	defer s.filesMu.Unlock()
@@ -86,8 +87,9 @@ func (s *Server) storeKillMarker(e *entry) {
 	}
 }
 
-// markEmptied sets e.emptied and wakes the kill requests that wait for the cgroup to be empty. It reports whether the
-// server can stop watching the cgroup, because the cgroup is gone or the entry has been removed.
+// markEmptied records that a container's cgroup has no processes left, and wakes the kill requests that wait for that.
+// It returns true if the server can stop watching the cgroup. That is the case if the cgroup no longer exists, or if
+// the container's entry e has been removed from the server.
 func (s *Server) markEmptied(e *entry) bool {
 	s.mu.Lock()
 	if !e.emptied {

@@ -10,8 +10,9 @@ import (
 	"ecs/internal/wait"
 )
 
-// killMarker replaces the deadline in an entry's file once the server has started to kill the entry's container. If a
-// restarted server finds this value, it kills the container at once and accepts no new deadline for it.
+// killMarker is a special deadline which means that the fence has started to kill a container. The fence writes it to
+// the container's state file, in place of the real deadline. If the fence restarts and reads this value, it kills the
+// container at once and accepts no new deadline for it.
 const killMarker = time.Duration(0)
 
 // entry is the server's state for one watched container. Its fields are guarded by Server.mu. ID and Cgroup never
@@ -83,7 +84,8 @@ func (s *Server) updateExisting(e Entry) (exists bool, err error) {
 	return true, s.flushFiles(true)
 }
 
-// checkSafeToKill returns an error if the cgroup dir contains the host's PID 1, this process or the client. It also
+// checkSafeToKill checks that the fence may kill all processes in the cgroup at the path dir. It returns an error if
+// they include the host's PID 1, the fence itself, or the process that has sent the request (clientPID). It also
 // returns an error if the cgroup no longer exists.
 func (s *Server) checkSafeToKill(dir string, clientPID int) error {
 	pids, err := cgroup.Pids(dir)
@@ -221,8 +223,9 @@ func (s *Server) count() int {
 	return len(s.mu.entries)
 }
 
-// noteStoreResult updates the server's health with the result of a change to the entries' files. After a failure, the
-// server reports itself as unhealthy until a later change succeeds.
+// noteStoreResult updates the server's health after a write to its state directory, which has one file for each watched
+// container. err is the result of writing or deleting those files. After a failure, the server reports itself as
+// unhealthy until a later write or deletion succeeds.
 func (s *Server) noteStoreResult(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -96,8 +96,9 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzAnswers sends arbitrary responses to a Client and then closes the connection. The client must report an error. It
-// must keep its one entry, unless a response says "ended".
+// FuzzAnswers sends arbitrary responses to a Client and then closes the connection. The client must report an error.
+// The client starts with one entry (a cgroup with a deadline), and may forget that entry only if a response says
+// "ended".
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"seq":1}` + "\n"))
 	f.Add([]byte(`{"seq":1,"error":"x","ended":true}` + "\n" + `{"seq":2,"lost":["held"],"trouble":"no disk"}` + "\n"))

@@ -54,7 +54,7 @@ type Server struct {
 		sync.Mutex
 		entries map[string]*entry
 		alarmAt time.Duration // alarmAt is the time at which the alarm fires, or 0 if the alarm is not set.
-		trouble error         // trouble is why the last file write or the setting of the alarm failed, or nil.
+		trouble error         // trouble is the error from saving entries or setting the alarm, or nil.
 	}
 }
 
@@ -134,7 +134,8 @@ func (s *Server) armLocked(t time.Duration) {
 	s.mu.alarmAt = t
 }
 
-// watch waits for the alarm, and starts to kill the processes of each entry whose deadline has passed.
+// watch enforces the containers' deadlines. It sleeps on a timer (s.alarm) until the next deadline. It then starts to
+// kill the processes of every container whose deadline has passed.
 func (s *Server) watch(ctx context.Context) error {
 	defer s.kills.Wait()
 	for {
@@ -145,7 +146,8 @@ func (s *Server) watch(ctx context.Context) error {
 			return fmt.Errorf("wait for the next deadline: %w", err)
 		}
 		for _, e := range s.due() {
-			// Reading killRequested needs no lock, because the field does not change after due has returned the entry.
+			// Reading e.killRequested needs no lock. s.due has marked the kill as started, and the field never changes
+			// after that.
 			if !e.killRequested {
 				s.log.Warn("ending an attempt at its deadline",
 					"id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)

@@ -24,8 +24,9 @@ const (
 	pingEvery = time.Second
 	// silenceTimeout is how long the client waits for a response before it reconnects.
 	silenceTimeout = 3 * time.Second
-	// A renewal is sent at once if the container's last confirmed deadline is less than urgentWithin away. Any other
-	// renewal goes out with the next request or ping, which saves waking the fence process just for the renewal.
+	// urgentWithin decides when a renewal is urgent. If the fence would kill the container within this time, going by
+	// the last deadline that it has confirmed, the renewal is sent at once. Any other renewal goes out with the next
+	// request or ping, so that the fence process is not woken just for the renewal.
 	urgentWithin = 3 * pingEvery
 )
 

@@ -25,12 +25,13 @@ func HasMark(path, attribute string) bool {
 	return err == nil
 }
 
-// Subdirectory looks up a subdirectory in several layers as overlayfs does, without following symbolic links. parents
-// lists the parent directory's path in each layer, top layer first. xattrPrefix is the prefix of overlayfs's extended
-// attributes, such as "trusted.overlay.".
+// Subdirectory looks up a subdirectory in several layers as overlayfs does, without following symbolic links. The first
+// argument holds the path of the parent directory in each layer, top layer first. xattrPrefix is the prefix of
+// overlayfs's extended attributes, such as "trusted.overlay.".
 //
-// The result dirs lists the subdirectories that overlayfs would merge, top layer first. opaque is true if the search
-// stopped early at a file or an opaque directory, either of which hides the name in all lower layers.
+// Subdirectory returns the directories that overlayfs would merge, top layer first. The search stops at a layer in
+// which the name is not a directory, or is an opaque directory, because either hides the name in all lower layers. The
+// second result is true in that case.
 func Subdirectory(parents []string, name, xattrPrefix string) (dirs []string, opaque bool) {
 	for _, parent := range parents {
 		dir := filepath.Join(parent, name)

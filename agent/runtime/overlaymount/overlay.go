@@ -27,12 +27,12 @@ type Layers struct {
 	Options []string `json:"options"`
 }
 
-// LayersOf returns the read-only layers of m, the mount of a container's root. It returns no layers if m is not an
-// overlay.
+// LayersOf returns the read-only layers of a container's root mount m. It returns no layers if m is not an overlay.
 //
-// Docker keeps each layer at a path like BASE/ID/NAME, in both its classic image store and its containerd store.
-// LayersOf normally takes BASE from the absolute path of the writable layer. But for an image with many layers, Docker
-// uses paths relative to BASE. LayersOf then assumes that BASE is driverDir, the directory of Docker's storage driver.
+// Docker keeps all layers two levels below one base directory, such as /var/lib/docker/overlay2. That holds for both
+// its classic image store and its containerd store. LayersOf normally finds the base directory by going up two levels
+// from the writable layer. But if an image has many layers, the mount's options contain only relative paths. LayersOf
+// then uses driverDir, the directory of Docker's storage driver, as the base directory.
 func LayersOf(m mountinfo.Mount, driverDir string) Layers {
 	l := Layers{Base: driverDir}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
@@ -80,9 +80,9 @@ func Isolated(do func() error) error {
 		// can then run in the new mount namespace.
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// The main thread must not enter the new namespace, because that thread never ends and /proc/self shows its
-			// mounts as those of the whole process. While this goroutine keeps the main thread locked, the nested call
-			// of Isolated has to use another thread.
+			// This is the main thread, which must not enter the new namespace. The main thread never ends, and
+			// /proc/self shows its mounts as those of the whole process. So call Isolated again. That call gets another
+			// thread, because this goroutine keeps the main thread locked.
 			defer runtime.UnlockOSThread()
 			done <- Isolated(do)
 			return

@@ -59,8 +59,8 @@ func adoptLosesNothing(t *testing.T, h Harness) {
 }
 
 // adoptAfterTheEnd checks that a restarted agent gets the exit status and the output of a program that has already
-// ended. In the second case, the earlier agent was killed after Wait had returned, but before it could store the
-// status.
+// ended. If waited is true, the previous agent process has already received the status from Wait, but is killed before
+// it can store the status.
 func adoptAfterTheEnd(t *testing.T, h Harness) {
 	for _, waited := range []bool{false, true} {
 		a := create(t, h, spec(h, "print", "out", ";", "eprint", "err", ";", "sleep", "200ms", ";", "print", "put", ";", "exit", "3"))
@@ -87,8 +87,9 @@ func adoptAfterTheEnd(t *testing.T, h Harness) {
 	}
 }
 
-// aShortStreamIsThereAgain checks that a restarted agent can read a short output again from its first byte. An agent
-// holds such output only in memory, so a restart loses the agent's copy. The test restarts the agent twice.
+// aShortStreamIsThereAgain checks that a restarted agent gets an output stream of up to 8 KiB from the container again,
+// starting at the first byte. This is needed because an agent keeps a stream of that size only in memory, and loses it
+// in a restart. The test restarts the agent twice.
 func aShortStreamIsThereAgain(t *testing.T, h Harness) {
 	long := strings.Repeat("x", task.HeadBytes-len("put"))
 	for _, ended := range []bool{false, true} {
@@ -96,7 +97,7 @@ func aShortStreamIsThereAgain(t *testing.T, h Harness) {
 		a.start()
 		a.until(long)
 		if ended {
-			a.exit() // The agent learns the exit status, but is restarted before it can store the status.
+			a.exit() // Wait for the exit status. The restart below comes before the agent has stored it.
 		}
 		var err error
 		for range 2 {
@@ -152,8 +153,9 @@ func nothingToAdopt(t *testing.T, h Harness) {
 	}
 }
 
-// endsIn returns a Deadline function for a lease that lets the program run for the duration d. The time counts from the
-// function's first call, which the runtime makes right before the program starts.
+// endsIn returns a callback for runtime.StartRequest.Deadline. The callback reports a lease that lets the program run
+// for the duration d. That time counts from the first call of the callback, which happens right before the program
+// starts.
 func endsIn(h Harness, d time.Duration) func() time.Duration {
 	return sync.OnceValue(func() time.Duration { return h.Now() + d + task.FenceAhead })
 }

@@ -31,12 +31,12 @@ type archive struct {
 	// buffer is scratch space for reading files. Its length is at least maxXattrBytes, because extended attributes are
 	// read into it too.
 	buffer []byte
-	// hardLinkTarget returns the path under which the archive already contains the entry's file, or "" if it does not.
-	// An entry with a target is written as a hard link.
+	// hardLinkTarget checks whether an entry is a hard link to a file that is already in the archive. If so, it returns
+	// that file's path, and the entry is written as a hard link to it. Otherwise it returns "".
 	hardLinkTarget func(*entry) (string, error)
 	disk           tarfile.Footprint
-	// size enforces the limit on a layer's size while the entries are written. The function scan has checked that limit
-	// before, but without counting extended attributes.
+	// size adds up the entries as they are written, and enforces the limit on a layer's size. The earlier scan of the
+	// files checks the same limit, but does not count extended attributes.
 	size layerSize
 }
 
@@ -82,8 +82,8 @@ func (a *archive) add(ctx context.Context, e *entry) (err error) {
 	return a.writeHeader(e, h, nil, 0)
 }
 
-// writeHeader writes the tar header of an entry. data lists the parts of the file that are not holes, whose bytes the
-// caller writes next.
+// writeHeader writes the tar header of an entry. The parameter data describes the byte ranges of the file that are not
+// holes. The caller writes the content of those ranges after the header.
 func (a *archive) writeHeader(e *entry, h *tar.Header, data sparse.Map, xattrBytes int) error {
 	if err := a.size.addBytes(e, max(data.OnDisk(), int64(xattrBytes))); err != nil {
 		return err
@@ -115,8 +115,9 @@ func (a *archive) addOpened(ctx context.Context, e *entry, h *tar.Header) error 
 	if err != nil {
 		return err
 	}
-	// A hard link's header must repeat the file's extended attributes, which include its capabilities. A container
-	// engine calls chown on each link that it unpacks, and chown clears the file's capabilities.
+	// The extended attributes, which include the file's capabilities, are written for every hard link too. A container
+	// engine calls chown on each link that it unpacks, which clears the file's capabilities. The engine can restore
+	// them only if the link's header has them.
 	xattrBytes, err := a.addXattrs(int(f.Fd()), e, h)
 	if err == nil {
 		err = a.writeHeader(e, h, data, xattrBytes)

@@ -44,7 +44,8 @@ func (b *box) rewritten(dirs ...string) []byte {
 	return layer.Bytes()
 }
 
-// extentsIn describes the length, the time, the number of links and the extents of each file in a directory.
+// extentsIn returns a description of each named file in dir. A description lists the file's size, its modification
+// time, its number of hard links, and its extents, which are the byte ranges that hold data rather than holes.
 func (b *box) extentsIn(dir string, names ...string) map[string]string {
 	b.t.Helper()
 	files := map[string]string{}
@@ -81,8 +82,9 @@ func TestHolesStayHolesAndCostNothing(t *testing.T) {
 	}
 	names := []string{"all-hole", "at-end", "at-start", "linked", "zeros", "many"}
 	want := b.extentsIn(b.root, names...)
-	// Flush the file "many" during the save. On ext4, this raises the file's block count, because the list of its
-	// extents needs blocks too. The save must not mistake that for a change of the file.
+	// Flush one of the sparse files to the disk while the container's files are being saved. On ext4, the flush raises
+	// the file's block count, because the list of its extents needs blocks too. The code under test must not conclude
+	// that the file has changed.
 	b.onFreeze = func() { b.check(sh(b.dir, "sync upper/many")) }
 
 	if size := b.save(); size > 13<<20 || len(b.spool) > 13<<20 {

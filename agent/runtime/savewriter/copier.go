@@ -49,8 +49,8 @@ func (c *copier) has(i item) bool {
 	return ok && at.end <= c.size
 }
 
-// remainingWork estimates the cost, in bytes, of copying the items that are not in the spool yet. Each item costs its
-// size plus openCostBytes.
+// remainingWork estimates the work of copying the items that are not yet in the spool, the save's temporary file. The
+// result is the total size of those items in bytes, plus openCostBytes for each item.
 func (c *copier) remainingWork(items []item) (bytes int64) {
 	// Opening a file takes about as long as copying this many bytes.
 	const openCostBytes = 16 << 10
@@ -62,12 +62,12 @@ func (c *copier) remainingWork(items []item) (bytes int64) {
 	return bytes
 }
 
-// spoolItems copies the items from the container to the spool, and stops when the spool is full.
+// spoolItems copies the given files from the container to a temporary file, the spool. It stops when the spool is full.
 //
-// If the container is running, a file may change while it is being copied. The inconsistent copy is never used, because
-// copies are looked up by a hash of the file's metadata, and the changed file has a new hash. However, a write through
-// a memory mapping may leave the metadata unchanged. So while the container runs, spoolItems skips the files that may
-// be mapped.
+// Unless the container is frozen, a file may change while it is being copied. That is harmless: copies are looked up by
+// a hash of the file's metadata, so the outdated copy no longer matches and is never used. However, a write through a
+// memory mapping may leave the metadata unchanged. So unless the container is frozen, spoolItems skips the files that
+// may be mapped.
 func (c *copier) spoolItems(ctx context.Context, from Source, items []item, frozen bool) error {
 	r := c.reader(from, frozen)
 	defer r.close()
@@ -91,8 +91,9 @@ func (c *copier) spoolItems(ctx context.Context, from Source, items []item, froz
 	return nil
 }
 
-// writeLayer writes the items as a tar archive. It reads each item from the spool if possible. Any other item is read
-// from the container, which must then be frozen.
+// writeLayer writes the given entries of a layer as a tar archive. If an entry has already been copied to the save's
+// temporary file (c.spool), writeLayer uses that copy. It reads all other entries from the container, which must be
+// frozen if there are any.
 func (c *copier) writeLayer(ctx context.Context, to io.Writer, from Source, items []item) (err error) {
 	r := c.reader(from, true)
 	defer r.close()

@@ -10,15 +10,15 @@ import (
 // delta holds the changes to a container's files since their last save, by path. The changes become the entries of a
 // new image layer.
 //
-// In a delta, only a directory that was replaced since the last save has the kind opaqueDir. That kind hides the
-// directory's content in older layers.
+// A directory of the kind opaqueDir hides everything that older layers have under its path. A delta therefore uses that
+// kind only for directories that were replaced since the last save.
 type delta map[string]record
 
-// diffListings returns the changes between two listings of a container's files. It may use the Source to check whether
-// a file still exists.
+// diffListings returns the changes between an old and a current listing of a container's files. If a path is missing
+// from the current listing, diffListings may look below from.Root to check whether the file still exists.
 //
-// The function assumes that a file of the image never reappears once the container has deleted or replaced it.
-// Overlayfs guarantees this.
+// Once a container has deleted or replaced a file of its image, overlayfs never shows the image's version of that file
+// again. diffListings relies on this.
 func diffListings(old, now listing, from Source) delta {
 	d := delta{}
 	replaced := map[string]bool{}
@@ -65,9 +65,9 @@ func isBelow(path string, dirs map[string]bool) bool {
 	return false
 }
 
-// addDeletions adds a whiteout (a deletion marker) for each path in old that no longer exists. It skips a path whose
-// parent directory was deleted or replaced. A whiteout there would hide nothing, and Linux might list it as a file that
-// cannot be opened.
+// addDeletions adds a whiteout (a deletion marker) for each path that is in the old listing but no longer exists. It
+// skips a path whose parent directory was deleted or replaced, because that change already hides the path. Linux might
+// also list the needless whiteout as a file that cannot be opened.
 func (d delta) addDeletions(old, now listing, from Source, replaced map[string]bool) {
 	finder := finder{root: from.Root}
 	defer finder.close()
@@ -82,9 +82,10 @@ func (d delta) addDeletions(old, now listing, from Source, replaced map[string]b
 		}
 		exists := false
 		if old.Borrows {
-			// This may be an unchanged file of the image, which was in the old listing only as a hard link to a changed
-			// file. In that case the file can exist although the new listing lacks it, so look it up. An error counts
-			// as a deletion.
+			// A path that is missing from the new listing was not necessarily deleted. The old listing may include
+			// unchanged files of the image, because they were hard links to a changed file. The new listing can omit
+			// these files although they still exist. So check whether the file exists, and treat it as deleted if the
+			// check fails.
 			_ = finder.with(path, func(e *entry) error {
 				exists = e.isFile() || e.isDir()
 				return nil
@@ -132,8 +133,10 @@ type item struct {
 }
 
 // spoolKey identifies the copy of an item in the spool, the save's temporary file. Items with equal keys produce the
-// same bytes in the layer, so they can use the same copy. The exception is a stamp of 0, which means that the file may
-// have changed unnoticed.
+// same bytes in the layer, so they can share one copy.
+//
+// The field stamp is a hash that changes whenever the file changes. A stamp of 0 means that a change could go
+// unnoticed, so equal keys then do not guarantee equal bytes.
 //
 // The key omits record.Size and record.holes. Both depend on the file's number of disk blocks, which can grow when
 // Linux flushes an unchanged file. The stamp already covers the file's length.

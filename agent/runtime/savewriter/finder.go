@@ -15,7 +15,7 @@ func split(path string) (dir, name string) {
 	return ".", path
 }
 
-// join returns the path of the entry name in the directory dir. The directory "." adds no prefix.
+// join returns dir + "/" + name, or just the name if dir is ".".
 func join(dir, name string) string {
 	if dir == "." {
 		return name

@@ -18,12 +18,14 @@ import (
 // container's changed files as an image layer, and adds an index file to the directory. The index lists the container's
 // files at the time of the save. The container must have no access to the directory.
 //
-// An index file's name is a hash of the digests of its layer and of the saved layers underneath. Two indexes with the
-// same name thus describe the same files. Concurrent saves therefore need no lock, and an index from a failed save
-// cannot mislead a later save. A missing or damaged index only makes the next save larger.
+// An index file is named after the content that it describes: the name is a hash of the digests of the new layer and of
+// the saved layers underneath. So two saves use the same name only if their layers are identical. That is why
+// concurrent saves need no lock, and why an index from a failed save cannot mislead a later save. A missing or damaged
+// index only makes the next save larger.
 type History string
 
-// index lists the files in a container's saved layers, as they appear when the layers are applied in order.
+// index describes a container's files at the time of one save. These are the files that result from applying all of the
+// layers saved up to then, lowest layer first.
 type index struct {
 	Listing listing
 	// Weights holds the estimated size of each saved layer in bytes, the lowest layer first.
@@ -45,12 +47,12 @@ func (h History) names() map[string]bool {
 	return names
 }
 
-// find picks out those layers of an image that earlier saves of this container have written. The parameter image and
-// the result saved are lists of layer digests, the lowest first.
+// find returns those layers of an image that earlier saves of this container have written. Its argument and its first
+// result are lists of layer digests, the lowest first.
 //
-// The result is a range of consecutive layers for which h has an index file. Among several such ranges, find picks the
-// one that ends nearest to the top of the image. complete is true if the range ends with the image's top layer, or if
-// the image has no layers.
+// The returned layers are a consecutive range for which h has an index file. If there are several such ranges, find
+// picks the one that ends nearest to the top of the image. The second result is true if the range ends with the image's
+// top layer, or if the image has no layers.
 func (h History) find(image []string) (saved []string, complete bool) {
 	names := h.names()
 	for end := len(image); end > 0; end-- {

@@ -13,34 +13,41 @@ import (
 	"ecs/agent/runtime/overlaymount"
 )
 
-// linksName is the name of the file in a History that lists the hard links of the container's image.
+// linksName is the name of the file that lists the hard links in a container's image. The file is kept in the directory
+// that describes the container's earlier saves (see History).
 const linksName = "links"
 
-// ImageLinks finds the files that have several names (hard links) in a container's image. A save needs all these names,
-// because a write through one name can change the file under the other names too. The overlay's upper directory does
-// not list the other names, and it lists none at all if the container has since deleted the name that it wrote to.
+// ImageLinks finds the hard links in a container's image, so that a save misses no changed file. For example, if /a and
+// /b are hard links to one file, a write to /a can change /b too. But the overlay's upper directory then lists only /a.
+// If the container deletes /a after the write, the upper directory has neither name of the changed file.
 type ImageLinks struct {
 	// Layers lists the directories of the image's layers.
 	Layers []string
-	// Index is the directory in which overlayfs keeps the changed copies of files with several names. It is empty
-	// unless the overlay is mounted with index=on.
+	// Index is the path of overlayfs's index directory. When the container changes an image file that has several hard
+	// links, overlayfs keeps the changed copy there. Index is "" unless the overlay is mounted with index=on.
 	Index overlaymount.Index
-	// History keeps the list of the links, so that the layers are searched only once for each container.
+	// History is the directory in which the list of hard links is cached, so that the layers are searched only once for
+	// each container.
 	History History
 }
 
 // imageLink is one name of a file that has several names in the image.
 type imageLink struct {
 	Path string
-	// Inode holds the low bits of the file's inode number. An overlay may change the high bits.
+	// Inode is the low 32 bits of the file's inode number in the image's layer. Only these bits can be compared with
+	// the inode number that the container sees, because overlayfs may change the high bits.
 	Inode uint32
-	// Handle is a hash of the file handle by which the file system identifies the file (see name_to_handle_at(2)).
+	// Handle is a hash of the file's handle, an ID that the file system assigns (see name_to_handle_at(2)). It is used
+	// to look the file up in the overlayfs index, which lists the changed files by their handles.
 	Handle uint64
 }
 
-// changed returns the image's files with several names that the container has changed, according to l.Index. The keys
-// of the result are values of imageLink.Handle. The result's size counts towards the memory limit for hard links, and
-// is charged to the parameter memory.
+// changed looks at the image's files that have several hard links, and returns those that the container has changed. It
+// finds them in the overlay's index directory. Each key of the result is the hash of a file handle, as in
+// imageLink.Handle.
+//
+// Each file found counts towards the memory limit for tracking hard links. If that limit is exceeded, the error wraps
+// runtime.ErrTooLarge.
 func (l ImageLinks) changed(ctx context.Context, memory *links) (map[uint64]bool, error) {
 	const entryBytes = 32
 	handles := map[uint64]bool{}
@@ -51,8 +58,8 @@ func (l ImageLinks) changed(ctx context.Context, memory *links) (map[uint64]bool
 	return handles, err
 }
 
-// each passes every hard link in the image's layers to the callback do, until the callback fails. It also passes links
-// that a higher layer hides. A link may be passed twice.
+// each calls the given function for every hard link in the image's layers, and stops if the function returns an error.
+// Links that a higher layer hides are included. The function may be called twice for the same link.
 func (l ImageLinks) each(ctx context.Context, do func(imageLink) error) error {
 	f, err := os.Open(filepath.Join(string(l.History), linksName))
 	if err != nil {
@@ -74,8 +81,9 @@ func (l ImageLinks) each(ctx context.Context, do func(imageLink) error) error {
 	return context.Cause(ctx)
 }
 
-// searchAndKeep is like search, but also caches the links in a file in l.History. A link with an empty path marks the
-// end of the file. A failure to write the file is ignored, because a full disk must not prevent a save.
+// searchAndKeep searches the image's layers for hard links, and passes each link to the callback. It also caches the
+// links in a file in the directory l.History, so that later saves need not search again. A link with an empty path
+// marks the end of that file. A failure to write the file is ignored, because a full disk must not prevent a save.
 func (l ImageLinks) searchAndKeep(ctx context.Context, do func(imageLink) error) error {
 	_ = os.Mkdir(string(l.History), 0o700) // If the directory is still missing, CreateTemp reports the error.
 	f, err := os.CreateTemp(string(l.History), "")

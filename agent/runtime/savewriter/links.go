@@ -26,7 +26,8 @@ type linkedFile struct {
 	unseenLinks uint64
 }
 
-// add counts e as one seen link of its file. It returns the path of the file's first link, or "" if e is the first.
+// add records e as one of the hard links to its file. If an earlier call has recorded another link to the same file,
+// add returns the path of the first such link. Otherwise it returns "".
 func (l *links) add(e *entry) (firstPath string, err error) {
 	if !e.isFile() || e.stat.Nlink < 2 {
 		return "", nil
@@ -49,7 +50,8 @@ func (l *links) add(e *entry) (firstPath string, err error) {
 }
 
 // incompleteInodes returns the inode numbers of the files for which l has seen some hard links, but not all. It keeps
-// only the low 32 bits of each number, because an overlay may change the high bits.
+// only the low 32 bits of each number, so that the numbers can be compared with those in the image's layers. Through an
+// overlayfs mount, the same file may show different high bits.
 func (l *links) incompleteInodes() map[uint32]bool {
 	inodes := make(map[uint32]bool, len(l.incomplete))
 	for inode := range l.incomplete {

@@ -14,8 +14,8 @@ import (
 	"ecs/proto/api"
 )
 
-// maxListingMemory limits the memory of a listing, in bytes. It is enough for about half a million files. Only tests
-// change it.
+// maxListingMemory is how many bytes of memory the list of a container's changed files may use. That is enough for
+// about half a million files. It is a variable only so that tests can change it.
 var maxListingMemory = 80 << 20
 
 var errTooManyFiles = errors.New("the files are too many for a listing")
@@ -24,8 +24,9 @@ var errTooManyFiles = errors.New("the files are too many for a listing")
 type listing struct {
 	// Files holds the record of each path.
 	Files map[string]record
-	// Borrows is true if the listing may include unchanged files from the container's image. Such a file has to be
-	// saved if it is a hard link to a changed file, because a hard link cannot point into another layer.
+	// Borrows is true if the listing may include paths from the container's image that the container has not touched.
+	// For example, a and b are hard links to one file in the image, and the container changes only a. Then b has to be
+	// saved too, because a hard link cannot point into another layer.
 	Borrows bool
 	// rootStamp is a hash of the root directory's metadata. The root directory is not in Files, because a layer has no
 	// entry for it.
@@ -66,7 +67,9 @@ func (k kind) isDir() bool { return k >= mergedDir }
 
 // record describes one path of a listing.
 type record struct {
-	// Stamp is a hash that changes whenever the file changes. It is 0 if a change could go unnoticed.
+	// Stamp is a hash that shows whether the file has changed between two listings. It is 0 if no reliable hash exists,
+	// for example because the file was written so recently that another write could get the same ctime. A file with a
+	// Stamp of 0 always counts as changed.
 	Stamp uint64
 	// Size is the size of the file's data in bytes, without holes. It is divided by the number of hard links, so that a
 	// sum counts each file once.
@@ -91,8 +94,9 @@ func hashOf(numbers ...uint64) uint64 {
 	return xxhash.Sum64(text) | 1
 }
 
-// stampOf returns a hash of a file's metadata. It relies on ctime to reveal changes, because no program can set ctime.
-// Stamps are only compared for equality, so setting the clock back does no harm.
+// stampOf returns a hash of a file's metadata, which is used to detect that the file has changed. The hash includes
+// ctime because, unlike mtime, no program can set it. Two hashes are only compared for equality, so a change is
+// detected even if the system clock was set back and the new ctime is earlier than the old one.
 func stampOf(s *unix.Stat_t) uint64 {
 	return hashOf(s.Dev, s.Ino, uint64(s.Ctim.Nano()), uint64(s.Mtim.Nano()),
 		uint64(s.Size), uint64(s.Mode), uint64(s.Nlink))
@@ -105,8 +109,9 @@ func fileClock() time.Time {
 	return time.Unix(now.Unix())
 }
 
-// isRecent reports whether a file could change again and keep its ctime, which is possible because timestamps are
-// coarse. cutoff is the earliest ctime that a future or unfinished write can have.
+// isRecent reports whether a file was changed so recently that a further change might not show in its ctime. File
+// timestamps are coarse, so two writes in quick succession can get the same ctime. A ctime counts as recent if it is at
+// or after cutoff. The caller passes the current time, minus the time that an asynchronous write may still take.
 func isRecent(s *unix.Stat_t, cutoff time.Time) bool {
 	if s.Ctim.Nsec == 0 {
 		// This file system may round ctime down to whole seconds, so a future write could get a ctime up to a second
@@ -114,15 +119,16 @@ func isRecent(s *unix.Stat_t, cutoff time.Time) bool {
 		cutoff = cutoff.Add(-time.Second)
 	}
 	changed := time.Unix(s.Ctim.Unix())
-	// A ctime that is a second or more in the future does not count as recent. Such a file was changed before the
-	// system clock was set back.
+	// A ctime can be a second or more in the future if the system clock was set back. Such a file does not count as
+	// recent, because a write would now give it a different ctime.
 	return !changed.Before(cutoff) && time.Until(changed) < time.Second
 }
 
 // list returns the metadata of the container's files that have to be saved. If the container is not frozen, files that
 // vanish during the call are left out.
 //
-// The result reuses the given map, which list clears first. Allocating a new map would prolong the freeze.
+// The map passed as the last argument is cleared and reused for the result. Allocating a new map would keep the
+// container frozen for longer.
 func list(ctx context.Context, from Source, frozen bool, files map[string]record) (listing, error) {
 	clear(files)
 	l := listing{Files: files}

@@ -22,8 +22,8 @@ func (r record) weight() int64 { return r.Size + entryBytes }
 // layerUsage describes how much of each saved layer is still needed. The saved layers are the image layers that earlier
 // saves of a container have written.
 type layerUsage struct {
-	// live and dead hold a size in bytes for each layer, the oldest first. live counts the files that are still needed,
-	// and dead counts those that have since been replaced or deleted.
+	// live[i] is the size in bytes of the files in layer i that are still needed. dead[i] is the size of the files in
+	// layer i that have since been replaced or deleted. Layer 0 is the oldest saved layer.
 	live, dead []int64
 	// added is the size in bytes of the files that have changed since the last save. They go into a new layer.
 	added int64
@@ -54,9 +54,10 @@ func layerUsageOf(last index, now listing, d delta, quota int64) layerUsage {
 		u.dead = append(u.dead, all-u.live[i])
 	}
 	u.onDisk = u.added + 2*minEntrySize*int64(len(d))
-	// Count the holes of sparse files too, because older agents allocate disk space for them. In a cluster of such
-	// agents, holes can push the image over its size limit, which a merge may prevent. But if the holes alone reach the
-	// limit, no merge can help, so they are not counted.
+	// Count the holes of sparse files too, because agents of older releases allocate disk space for holes. With such
+	// agents, the holes can push the image over its size limit. Counting them makes the save merge the earlier layers
+	// in that case, which may keep the image within the limit. But if the holes alone reach the limit, merging cannot
+	// help, so they are not counted.
 	if holes < api.MaxImageBytes {
 		u.onDisk += holes
 	}
@@ -70,12 +71,15 @@ func layerUsageOf(last index, now listing, d delta, quota int64) layerUsage {
 	return u
 }
 
-// wastesSpace reports whether too much space would be wasted after a save that keeps the given number of oldest layers
-// and merges the rest. The waste is too much if it exceeds half the size of the files that are still needed.
+// wastesSpace reports whether a save would leave too much wasted space in the image. The parameter kept is how many of
+// the oldest layers the save would leave as they are. The save would merge all newer layers into one. The result is
+// true if:
 //
-// Waste consists of replaced or deleted files (u.dead) and the overhead of each layer (layerBytes). Waste that no merge
-// can remove does not count, or else every save could merge the layers again. For example, the overhead of one layer
-// does not count, because even a full merge leaves one layer.
+//	wasted bytes > bytes of the files that are still needed / 2
+//
+// The wasted bytes are those of replaced or deleted files (u.dead), plus a fixed overhead for each layer (layerBytes).
+// Only waste that a merge could remove is counted. Otherwise every save might merge the layers again, to no effect. For
+// example, n layers count as n-1 overheads, because even a full merge leaves one layer.
 func (u layerUsage) wastesSpace(kept int) bool {
 	layers := kept - u.unmergeable
 	if kept < len(u.live) || u.added > 0 {
@@ -91,9 +95,9 @@ func (u layerUsage) wastesSpace(kept int) bool {
 	return wasted > needed/2
 }
 
-// layersToKeep returns how many of the oldest saved layers the next save leaves unchanged. The save merges the other
-// layers: it drops them, and writes their live files to the new layer. maxGrowth is the number of bytes by which the
-// unpacked image may grow.
+// layersToKeep returns how many layers from earlier saves the next save leaves unchanged, counted from the oldest. The
+// remaining layers are merged into the new layer: their files that are still needed are copied there, and the layers
+// are dropped from the image. maxGrowth is the number of bytes by which the unpacked image may grow.
 func (u layerUsage) layersToKeep(maxGrowth int64) int {
 	all, written := len(u.live), u.added
 	switch {

@@ -25,11 +25,12 @@ const leasePoll = 50 * time.Millisecond
 // the underlying file in the overlay's upper directory.
 type opener struct {
 	upper finder
-	// metacopy is the extended attribute that marks a file in the upper directory whose content is in a lower layer.
+	// metacopy is the name of an extended attribute. overlayfs sets it on a file if only the file's metadata was copied
+	// to the upper directory. The file's content is then still in a lower layer.
 	metacopy string
-	// frozen is true if the container is frozen. If a file lease (F_SETLEASE) blocks an open, the opener then waits
-	// instead of failing. This can happen for a file in a volume, for example. Linux revokes the lease after 45 s
-	// (/proc/sys/fs/lease-break-time).
+	// frozen is true if the container is frozen. It decides what happens if a file lease (F_SETLEASE) still blocks an
+	// open, for example in a volume. If frozen is false, the open fails. If it is true, the opener retries until Linux
+	// revokes the lease, which takes 45 s by default (/proc/sys/fs/lease-break-time).
 	frozen bool
 }
 
@@ -78,8 +79,9 @@ func (o *opener) openUpper(e *entry) (f *os.File) {
 	return f
 }
 
-// reopen opens the file of e.handle. It does not use the path, because a program in the container may have put a device
-// there by now. reopen fails with EWOULDBLOCK if a program holds a write lease on the file.
+// reopen opens the entry's file for reading, through the O_PATH descriptor in e.handle. It does not use e.path, because
+// a program in the container may have put a device file at that path by now. reopen fails with EWOULDBLOCK if a program
+// holds a write lease on the file (see F_SETLEASE in fcntl(2)).
 func (e *entry) reopen() (*os.File, error) {
 	const flags = unix.O_RDONLY | unix.O_NOATIME | unix.O_NONBLOCK | unix.O_CLOEXEC
 	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(e.handle), flags, 0)

@@ -26,22 +26,22 @@ const (
 // Container is a running container whose files are saved repeatedly.
 type Container struct {
 	History History
-	// ChangedByStart lists the directories that change in every container merely because it starts, such as /etc. Until
-	// the container's first save, Unchanged ignores changes to their times and modes. The first save also stores the
-	// whole image, which is too costly for such a trivial change.
+	// ChangedByStart lists the directories that the start of any container modifies, such as /etc. If the container has
+	// never been saved, Unchanged ignores changes to the times and modes of these directories. Otherwise the start
+	// alone would trigger a first save, which is costly because it may have to store the whole image.
 	ChangedByStart []string
 	// Open returns the container's files as they are mounted now. The caller closes the Source.
 	Open func(context.Context) (Source, error)
-	// Running calls the function "do" without freezing the container. The context that it passes is cancelled when the
-	// container ends. Running fails if the container has already ended.
+	// Running calls the given function while the container keeps running. That function gets a context that is
+	// cancelled when the container ends. Running fails if the container has already ended.
 	Running func(ctx context.Context, do func(context.Context) error) error
 	// Frozen is like Running, but it freezes the container until do returns. No process of the container is in the
 	// middle of a write during that time.
 	Frozen func(ctx context.Context, do func(context.Context) error) error
 }
 
-// Unchanged reports whether a save can be skipped because the files have not changed. It does not freeze the container.
-// runtime.Saver.Unchanged has the full contract.
+// Unchanged reports whether saving the container can be skipped, because its files have not changed since the layers in
+// q.Saved were written. It does not freeze the container. See runtime.Saver.Unchanged for the full contract.
 func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	saved, complete := c.History.find(q.Saved)
 	last := c.History.read(saved)
@@ -63,22 +63,23 @@ func (c Container) Unchanged(ctx context.Context, q runtime.SaveRequest) bool {
 	if err != nil || len(diffListings(last.Listing, now, from)) > 0 {
 		return false
 	}
-	// Even without a change, a save may be needed to merge layers. For example, after the last save has deleted many
-	// files, those files still take space in the older layers.
+	// Even if no file has changed, a save may be needed to merge layers and so free space. For example, the last save
+	// may have recorded that the task deleted many files. Those files still take space in the older layers.
 	return !layerUsageOf(last, now, nil, q.Quota).wastesSpace(len(saved))
 }
 
 // Save writes the container's changes as one layer, as runtime.Saver.WriteChanges specifies. It returns the digests of
-// the earlier saved layers that are kept, followed by the digest of the new layer if there is one.
+// the layers that it keeps from earlier saves, followed by the digest of the new layer if there is one.
 //
-// The layer must show the files at one moment, so Save has to freeze the container. These steps keep the freeze short:
-//  1. While the container runs, list the changed files and copy them to a temporary file (q.Spool). Do so in up to
-//     maxRounds rounds, each with a brief freeze between listing and copying.
-//  2. Freeze the container, list the files once more, and copy only those that have changed since step 1.
+// The layer must show the files as they were at one moment, so Save has to freeze the container. To keep the freeze
+// short, it does most of the copying beforehand:
+//  1. List the changed files, freeze the container for an instant so that writes in progress finish, and copy
+//     the files to a temporary file (q.Spool) while the container runs. Do this up to maxRounds times.
+//  2. Freeze the container, list the files again, and copy only those that lack an up-to-date copy.
 //  3. Assemble the layer from the copies that match the last listing.
 //
-// Step 2 can often be skipped. If the listings before and after a brief freeze are equal, they already show the files
-// as they were during that freeze.
+// Step 2 can often be skipped. If two consecutive listings in step 1 are equal, nothing has changed between them. They
+// then show the files as they were during the freeze in between.
 func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest) (layers []string, err error) {
 	saved, _ := c.History.find(q.Saved)
 	c.History.prune(saved)
@@ -98,8 +99,8 @@ func (c Container) Save(ctx context.Context, to io.Writer, q runtime.SaveRequest
 	}
 	layers = append(layers, fmt.Sprintf("sha256:%x", sum.Sum(nil)))
 	if s.now.Files != nil {
-		// The index lets the next save find out what has changed. An error is ignored, because a full disk must not
-		// prevent this save. Without the index, the next save is merely larger.
+		// Store a list of the saved files, so that the next save can find out which files have changed. An error is
+		// ignored, because a full disk must not make this save fail. Without the list, the next save is merely larger.
 		_ = c.History.write(layers, s.index())
 	}
 	return layers, nil
@@ -115,15 +116,17 @@ type saving struct {
 	now listing // now is the latest listing of the container's files.
 	// delta holds the differences between s.old.Listing and s.now. They become the entries of the new layer.
 	delta delta
-	// captured is true if the container need not be frozen again: s.now shows the files as they were during the last
-	// freeze, and every entry of s.delta has been copied.
+	// captured is true if the save can skip its final freeze of the container. A layer must show the files at a single
+	// moment, and an earlier, brief freeze can serve as that moment. That requires that s.now shows the files as they
+	// were during that freeze, and that every entry of s.delta has been copied.
 	captured bool
 }
 
 func (s *saving) needsNoLayer() bool { return len(s.delta) == 0 && len(s.old.Weights) > 0 }
 
-// compare lists the container's files into s.now, and stores their differences from the saved layers in s.delta. It
-// then calls use with the Source from which the files can be read, and closes the Source afterwards.
+// compare lists the container's files in s.now, and stores their differences from the saved layers in s.delta. It then
+// passes the open Source to the callback, which can read the files from it. The Source is closed when the callback
+// returns.
 func (s *saving) compare(ctx context.Context, frozen bool, use func(Source) error) error {
 	from, err := s.Open(ctx)
 	if err != nil {
@@ -154,9 +157,12 @@ func (s *saving) prepare(ctx context.Context, saved []string, q runtime.SaveRequ
 		}
 		return nil
 	}
-	// beforeFreeze is the fingerprint of the previous round's listing, taken before copyAhead briefly froze the
-	// container. If the next listing has the same fingerprint, no file has changed. beforeFreeze is 0 if a process can
-	// write to files without changing their metadata, because equal fingerprints then prove nothing.
+	// Each round of the loop below lists the files, freezes the container briefly, and copies the changed files.
+	// beforeFreeze is the fingerprint of the previous round's list. If the new list has the same fingerprint, no file
+	// has changed since before that freeze.
+	//
+	// beforeFreeze is 0 if a process can change files without changing their metadata, for example through a memory
+	// mapping. Equal fingerprints then prove nothing.
 	var beforeFreeze uint64
 	previousWork := int64(math.MaxInt64)
 	for round := range maxRounds {
@@ -168,10 +174,12 @@ func (s *saving) prepare(ctx context.Context, saved []string, q runtime.SaveRequ
 		work := s.copier.remainingWork(items)
 		fingerprint := s.now.fingerprint()
 		unchanged := fingerprint != 0 && fingerprint == beforeFreeze
-		// If Borrows is set, an equal fingerprint is not enough, and the container must be frozen again. The saved
-		// layers may then hold files that come from the image and were saved only as hard links to changed files. s.now
-		// may not list these files, so deleting one would not change the fingerprint. s.compare does check whether they
-		// still exist, but that check is reliable only during a freeze.
+		// The container need not be frozen again if everything has been copied and no file has changed.
+		//
+		// The exception is when the saved layers may hold unchanged files from the image (Borrows). Such a file is
+		// saved when it is a hard link to a changed file. The new listing may omit the file, so its deletion would not
+		// change the fingerprint. s.compare checks separately whether these files still exist, but that check is
+		// reliable only while the container is frozen.
 		s.captured = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && fingerprint != 0
 		worthCopying := work > smallCopyBytes && work <= previousWork/2
@@ -203,13 +211,13 @@ func awaitTick() {
 	}
 }
 
-// copyAhead freezes the container briefly, and then copies items to the save's temporary file while the container runs.
-// The result says which files the container's processes can write without updating the files' ctime, for example
-// through a memory mapping.
+// copyAhead copies the given files to the save's temporary file while the container runs. It returns a description of
+// the writes that would not update a file's ctime, such as writes through a memory mapping.
 //
-// The freeze has two purposes. First, it lets the writes in progress finish. A write sets ctime before it changes the
-// content, so an unfinished write could change a copied file unnoticed. Second, the processes' memory mappings can be
-// listed reliably only while the processes are frozen.
+// Before copying, it freezes the container briefly, for two reasons:
+//   - Writes in progress must finish. A save detects changes by ctime, and a write sets ctime before it changes
+//     the content. An unfinished write could therefore change a file unnoticed after the file was copied.
+//   - The memory mappings of a process can be listed reliably only while the process is frozen.
 func (s *saving) copyAhead(ctx context.Context, items []item) (Writers, error) {
 	var from Source
 	defer from.Close()
@@ -273,8 +281,9 @@ func (s *saving) writeWithoutListing(ctx context.Context) error {
 	return c.replay(s.to, extent{start, c.size})
 }
 
-// index returns the description of the saved files, including the new layer. The next save compares the container's
-// files with this description.
+// index lists the files in all saved layers, including the layer that this save adds. It also records which layer holds
+// each file, and the estimated size of each layer. The next save compares the container's files with this list to find
+// the changes.
 func (s *saving) index() index {
 	var weight int64
 	for path, r := range s.now.Files {

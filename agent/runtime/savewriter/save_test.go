@@ -74,8 +74,9 @@ func TestEverySaveHasTheFilesOfItsFreeze(t *testing.T) {
 			b.noUpper = seed%5 == 4
 			b.put("ballast", 200_000)
 			for i := range 20 {
-				// Give each round's layer a file that never changes, so that several layers build up. Without that
-				// file, later changes might replace all files of the layer, and a save would then merge it with others.
+				// Each round saves a layer. Add a file that later rounds never change, so that the layer stays needed
+				// and several layers build up. A layer whose files have all been replaced would be merged away by a
+				// later save.
 				b.put(fmt.Sprint("new", i), r.IntN(20_000))
 				for range r.IntN(12) {
 					b.mutate(r)
@@ -280,8 +281,8 @@ func (b *box) checkMapping(name string) {
 	page[0]++
 	steps := 0
 	b.whileRunning = func() {
-		// Change the file while it is being copied. The first two calls come just before and just after the save's
-		// brief freeze, so the third is the first during the copy.
+		// Change the file while the save copies it, which is at the third call of this function. The first call comes
+		// just before the save briefly freezes the container, and the second just after the freeze.
 		if steps++; steps == 3 {
 			page[0]++
 			b.check(unix.Munmap(page))
@@ -292,8 +293,8 @@ func (b *box) checkMapping(name string) {
 
 func TestRecentFilesAreNotTrusted(t *testing.T) {
 	now := time.Now().Truncate(time.Second).Add(time.Millisecond)
-	// The case with an age of one millisecond simulates a file system that stores only whole seconds. Its ctime has no
-	// fraction, because now is one millisecond past a full second.
+	// A file that is one nanosecond old is not recent, but one that is a millisecond old is. The second file's ctime
+	// falls exactly on a full second, so isRecent assumes that the file system rounds times down to whole seconds.
 	for age, want := range map[time.Duration]bool{0: true, 1: false, time.Millisecond: true, -time.Hour: false} {
 		if got := isRecent(&unix.Stat_t{Ctim: unix.NsecToTimespec(now.Add(-age).UnixNano())}, now); got != want {
 			t.Errorf("a file of the age %s: got %t", age, got)
@@ -316,9 +317,9 @@ func TestTooManyFilesForAListingAreSaved(t *testing.T) {
 }
 
 func TestManySavesStoreAtMostTwiceTheFiles(t *testing.T) {
-	// The test compares the size of the saved layers with the size of the files. Real layers are compressed, which
-	// makes their tar headers negligible. The layers here are uncompressed, so the files must be much larger than the
-	// headers.
+	// File sizes are based on this unit, in bytes. It is much larger than a tar header, so that headers don't distort
+	// the comparison between the size of the layers and the size of the files. In real layers, compression makes the
+	// headers negligible, but the layers in this test are uncompressed.
 	const unit = 20_000
 	for name, change := range map[string]func(i int) (file, size int){
 		"adding":    func(i int) (int, int) { return i, unit },

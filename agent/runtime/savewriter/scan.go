@@ -2,12 +2,12 @@ package savewriter
 
 import "context"
 
-// scan calls visit for each entry of the layer. It checks the limits on paths and sizes without reading any file's
-// content.
+// scan calls visit for each entry that a save would write to its image layer. It checks the limits on paths and sizes
+// without reading any file's content.
 //
-// A hard link cannot point into another layer. If a file has several hard links, the layer must therefore contain all
-// of them. If some are not among the changed files, scan finds them, tells w to include them in later walks, and
-// returns true. It does not call visit for those added links.
+// If a changed file has several hard links, the layer must contain all of them, because a hard link cannot point into
+// another layer. The walk over the changed files can miss some of these links. scan finds the missing links and adds
+// them to later walks of w, but does not call visit for them. It returns true if it has added any.
 func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bool, err error) {
 	var size layerSize
 	var linked links
@@ -30,14 +30,14 @@ func scan(ctx context.Context, w *walker, visit func(*entry) error) (included bo
 	return includeOtherNames(ctx, w, &linked)
 }
 
-// includeOtherNames finds the hard links of changed files that the overlay's upper directory does not list. It makes w
-// visit these names in later walks, and reports whether it found any. linked holds the files that w has visited.
+// includeOtherNames finds files that count as changed although the overlay's upper directory does not list them. These
+// are hard links, in the container's image, to a changed file. It adds their paths to the later walks of w, and reports
+// whether it found any. The argument linked holds the files that w has already visited.
 //
-// A name from the container's image is missing from the upper directory in two cases:
+// Suppose that /a/x and /b/y are hard links to one file in the image. /b/y has to be added in two cases:
 //
-//   - The container has changed the file through another name. It may have deleted that name since.
-//   - The container has renamed a directory of the image. The files in that directory then count as changed, but their
-//     hard links in other directories do not.
+//   - The container has changed the file through /a/x. It may have deleted /a/x since then.
+//   - The container has renamed the directory /a. The files in it then count as changed, including x.
 func includeOtherNames(ctx context.Context, w *walker, linked *links) (included bool, err error) {
 	changed, err := w.from.Links.changed(ctx, linked)
 	incomplete := linked.incompleteInodes()
@@ -51,7 +51,7 @@ func includeOtherNames(ctx context.Context, w *walker, linked *links) (included 
 			return nil
 		}
 		err := finder.with(link.Path, func(e *entry) error {
-			// Compare the inode numbers, because the container may have put another file at the image's path.
+			// Check that link.Path still has the same inode as in the image. The container may have replaced the file.
 			isChanged := changed[link.Handle] && uint32(e.stat.Ino) == link.Inode
 			if !isChanged && !linked.hasUnseenLinks(e) {
 				return nil

@@ -21,10 +21,12 @@ type unpackedWalker struct {
 	visit func(*entry) error
 }
 
-// walkDir walks the entries of the image's directory at imagePath. Each layer can have its own copy of that directory.
-// Two lists locate these copies on the disk, top layer first:
-//   - dirs has the copies in the layers that are being merged (Source.Unpacked).
-//   - lowerDirs has the copies in the image's lower layers (Source.Below).
+// walkDir walks the entries of one directory of the image, such as /etc. imagePath is that directory's path in the
+// image. Each layer can have its own copy of the directory. Two lists give the paths of these copies on the disk, top
+// layer first:
+//   - dirs covers the layers that are being merged into one new layer (Source.Unpacked). These are walked.
+//   - lowerDirs covers the layers underneath those (Source.Below). These are only searched, for example to
+//     check whether a deletion marker still hides a file.
 func (w unpackedWalker) walkDir(ctx context.Context, imagePath string, dirs, lowerDirs []string) error {
 	for i, dir := range dirs {
 		err := overlaymount.EachEntry(ctx, dir, func(e fs.DirEntry) error {
@@ -46,12 +48,15 @@ func anyHas(dirs []string, name string) bool {
 	})
 }
 
-// walkEntry passes the file at imagePath to w.visit, and descends into it if it is a directory. On the disk, the file
-// is in the directory dirs[0].
+// walkEntry passes one file of the image to w.visit, and descends into it if it is a directory. imagePath is the file's
+// path inside the image. dirs and lowerDirs list the copies of its parent directory in the layers on disk, as for
+// walkDir. The file itself is in dirs[0].
 func (w unpackedWalker) walkEntry(ctx context.Context, imagePath string, dirs, lowerDirs []string) (err error) {
 	e, name := &entry{path: imagePath}, path.Base(imagePath)
 	if strings.HasPrefix(name, whiteoutPrefix) {
-		return nil // In an unpacked layer, a name that begins with ".wh." can only be metadata, such as that of AUFS.
+		// Skip names that begin with ".wh.". They are not deletion markers, because unpacking turns those into device
+		// files without the prefix. They can only be metadata, such as that of the old storage driver AUFS.
+		return nil
 	}
 	if err := checkPath(imagePath, strings.Count(imagePath, "/")+1); err != nil {
 		return err
@@ -71,8 +76,8 @@ func (w unpackedWalker) walkEntry(ctx context.Context, imagePath string, dirs, l
 	case e.kind() != unix.S_IFCHR || e.stat.Rdev != 0:
 		return w.visit(e)
 	case len(w.from.Unpacked) > 1 && !anyHas(lowerDirs, name):
-		// Omit this whiteout (a deletion marker), because the lower layers have no file of that name to hide. Linux
-		// might list a needless whiteout as a file that cannot be opened.
+		// Omit this whiteout (a deletion marker), because the lower layers have no file of that name to hide. A
+		// whiteout that hides nothing may show up in directory listings as a file that cannot be opened.
 		return nil
 	}
 	return w.visit(&entry{path: path.Join(path.Dir(imagePath), whiteoutPrefix+name)})

@@ -62,7 +62,8 @@ func (e *entry) isFile() bool {
 type walker struct {
 	from          Source
 	omit, volumes map[string]bool
-	// included holds, for each directory, the names that are visited even if they have not changed.
+	// included lists the paths that the walker visits even if the container has not changed them, such as the other
+	// hard links to a changed file. The path "usr/bin/vi" is stored as included["usr/bin"]["vi"].
 	included map[string]map[string]bool
 	visit    func(*entry) error
 
@@ -149,9 +150,9 @@ func (w *walker) walkDir(ctx context.Context, d directory) error {
 	return w.readAndVisit(ctx, d, int(d.upper.Fd()), w.included[d.path])
 }
 
-// readAndVisit reads names from the directory namesFD, and visits the children of d that have these names. It skips the
-// names in visited. namesFD is either d.handle, to visit all children, or the descriptor of d.upper, to visit only the
-// changed ones.
+// readAndVisit visits each child of d whose name appears in the directory namesFD, unless visited[name] is true. To
+// visit all children, pass d's own descriptor (d.handle) as namesFD. To visit only the changed children, pass the
+// descriptor of the same directory in overlayfs's upper layer (d.upper).
 func (w *walker) readAndVisit(ctx context.Context, d directory, namesFD int, visited map[string]bool) (err error) {
 	dir, err := openDir(namesFD, ".")
 	if err != nil {
@@ -206,7 +207,8 @@ func (w *walker) visitChildren(ctx context.Context, d directory, names []string)
 	return nil
 }
 
-// isMissing reports whether an error means that a path leads to no file, if symbolic links are not followed.
+// isMissing reports whether an error means that there is no file at a path. ELOOP counts too: callers do not follow
+// symbolic links, so they get that error if they run into one.
 func isMissing(err error) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
 }
@@ -245,9 +247,9 @@ func (w *walker) visitChild(ctx context.Context, d directory, name string, e *en
 		// This entry is a socket or a device, so it is not saved. But it may have replaced a file of the image, so save
 		// a whiteout (a deletion marker) to hide that file.
 		//
-		// Do so only if the parent directory exists in the image. That is true of the root, and of a directory with
-		// overlayfs's attribute "origin". In a new directory, Linux would list the whiteout as a file that cannot be
-		// opened.
+		// A whiteout is safe only if its parent directory also exists in the image. The root always does, and overlayfs
+		// marks other such directories with the attribute "origin". In a directory that the container has created,
+		// overlayfs would not hide the whiteout, and would list it as a file that cannot be opened.
 		return w.whiteout(d, name)
 	}
 	return nil

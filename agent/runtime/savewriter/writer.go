@@ -1,27 +1,29 @@
 // Package savewriter writes the files of a container as an image layer, in the format of the OCI image specification.
 //
 // The container's files are untrusted. The package follows no symbolic link. It opens only directories and regular
-// files, even if a file is replaced during the save. It takes the names of the changed files from an overlay's upper
-// directory, but looks them up in the mounted overlay. There the kernel resolves renamed directories and metadata-only
-// changes (metacopy).
+// files, even if a file is replaced during the save.
 //
-// The holes of a sparse file are neither read nor stored (see package sparse).
+// The overlay's upper directory tells the package which files have changed. The files themselves are read through the
+// mounted overlay, where the kernel resolves renamed directories and metadata-only changes (metacopy). The holes of a
+// sparse file are neither read nor stored (see package sparse).
 //
 // # The steps of a save
 //
 // A save stores a sandbox's files as an image. It adds the changes since the previous save as a new layer, on top of
-// the layers from earlier saves (the saved layers). A periodic save happens automatically, at regular intervals.
-// A save captures the files as they were at one moment:
+// the layers from earlier saves (the saved layers). A periodic save is one that happens automatically, at regular
+// intervals. A save captures the files as they were at one moment:
 //
-//  1. The agent compares the inode and ctime of each file that the sandbox has written with an index of the saved
-//     layers. The index is on the agent's disk, and losing the index only makes the save larger. If nothing differs, a
-//     periodic save ends here.
-//  2. The agent freezes (pauses) the sandbox briefly, so that writes in progress finish and its memory mappings can be
-//     listed. While the sandbox runs again, the agent copies the changed files to a temporary file (the spool).
-//  3. The agent compares again. If no file has changed since step 1, the copies show the files as they were at the
-//     brief freeze. Otherwise the agent freezes the sandbox while it compares once more and copies the rest.
-//  4. The agent sends the copies that match the last comparison. The control node stores them, and records the image in
-//     the cluster's replicated log.
+//  1. The agent looks for changed files. For each file that the sandbox has written, it compares the inode and
+//     ctime with an index of the saved layers. The index is on the agent's disk, and losing it only makes the
+//     save larger. If nothing differs, a periodic save ends here.
+//  2. The agent freezes (pauses) the sandbox briefly, so that writes in progress finish and the agent can list
+//     the sandbox's memory mappings. While the sandbox runs again, the agent copies the changed files to a
+//     temporary file (the spool).
+//  3. The agent looks for changes again. If no file has changed since step 1, the copies show the files as
+//     they were at the brief freeze. Otherwise the agent freezes the sandbox, looks for changes a last time,
+//     and copies the changed files that have no up-to-date copy.
+//  4. The agent sends the up-to-date copies to a control node. The control node stores them, and records the
+//     image in the cluster's replicated log.
 //
 // A file can change and keep its ctime in two cases: the ctime is from the current clock tick, or a process has a
 // writable memory mapping of the file. The agent copies or hashes such files while the sandbox is frozen.
@@ -30,12 +32,12 @@
 // copies, the sandbox stays frozen until the layer is sent. If more than about half a million files have changed, the
 // agent keeps no index. Each save then copies all changed files during the freeze.
 //
-// The agent merges the top saved layers once there are eight or more (mergeThreshold). It also merges when old versions
-// of files make the saved layers 1.5 times as large as the files that are still needed. A merge is postponed while it
-// would exceed the owner's quota.
+// Once there are eight or more saved layers (mergeThreshold), the agent merges the top ones. It also merges when old
+// versions of files make the saved layers 1.5 times as large as the files that are still needed. A merge is postponed
+// while it would exceed the owner's quota.
 //
-// A periodic save ends without any comparison if no process of the sandbox has run since the files were last found
-// unchanged (agent/runtime/container/rest.go).
+// A periodic save skips all these steps if no process of the sandbox has run since the files were last found unchanged
+// (agent/runtime/container/rest.go).
 package savewriter
 
 import (
@@ -67,23 +69,25 @@ type Source struct {
 	// Links finds the hard links in the container's image, which forms the overlay's lower layers.
 	Links ImageLinks
 	// Unpacked optionally lists the directories of unpacked image layers, top layer first. If it is set, Write merges
-	// these layers into one layer and does not read Root. The merged layer must be able to replace them, so it keeps
-	// their whiteouts (markers of deleted files), device files and ACLs.
+	// these layers into one and does not read Root. The merged layer must work as a replacement for the original
+	// layers, so it keeps their whiteouts (markers of deleted files), device files and ACLs.
 	//
-	// If Unpacked has several entries, Below must list the directories of the image's layers underneath them. Write
-	// looks there to find out, for example, whether a whiteout still hides a file.
+	// Below lists the directories of the image's lower layers, which lie under the layers being merged. It is required
+	// if Unpacked has several entries. Write looks in Below to find out, for example, whether a whiteout still hides a
+	// file.
 	Unpacked, Below []string
 	// UserXattr is true if the overlay has the mount option userxattr.
 	UserXattr bool
 	// Volumes are directories that are mounted below Root. They replace what the image has at their paths.
 	Volumes []string
-	// Omit lists paths that are left out of the layer, with everything below them. Sockets are always left out, and so
-	// are the device files below Root.
+	// Omit lists the files and directory trees to leave out of the layer. Sockets are always left out. Device files are
+	// left out too, unless the layer is made from Unpacked.
 	Omit       []string
 	UIDs, GIDs IDMap
 	// OnDisk is an optional counter. Write adds to it the disk space that the layer will take once it is unpacked.
 	OnDisk *runtime.LayerSize
-	// Writers says which files can change without a change of their ctime. Only the methods of Container use it.
+	// Writers describes the container's memory mappings and asynchronous I/O, which can change a file without updating
+	// its ctime. The methods of Container use this field, but the function Write ignores it.
 	Writers Writers
 }
 
@@ -94,11 +98,12 @@ func (s *Source) Close() {
 }
 
 // withoutAUFS returns a Source that omits the metadata of the AUFS storage driver. Old images have this metadata in
-// their root directory, under names that no layer can store.
+// their root directory, under names that start with ".wh.". A layer can't store such a name, because that prefix marks
+// a deleted file.
 //
-// The list has two forms of each name, because unpacking an entry such as ".wh..wh.plnk" can create both:
-//   - ".wh.plnk" is a whiteout, because unpacking takes the first ".wh." for a deletion marker.
-//   - ".wh..wh.plnk" is a directory, which is created if the layer has files below that name.
+// Each name is omitted in two forms, because unpacking an old image can create both. For example:
+//   - The tar entry ".wh..wh.plnk" is read as a deletion, and creates a whiteout named ".wh.plnk".
+//   - The tar entry ".wh..wh.plnk/12.34" creates its parent directory, ".wh..wh.plnk".
 func (s Source) withoutAUFS() Source {
 	s.Omit = slices.Concat(s.Omit,
 		[]string{".wh..wh.aufs", ".wh..wh.orph", ".wh..wh.plnk", ".wh.aufs", ".wh.orph", ".wh.plnk"})
@@ -133,8 +138,8 @@ func Write(ctx context.Context, to io.Writer, from Source) error {
 // minEntrySize bytes.
 type layerSize int64
 
-// add adds the entry e to the layer's size. length is the size of its content in bytes. The holes of a sparse file do
-// not count, so add counts at most the disk space that the file occupies.
+// add counts the entry e, whose content is length bytes long, towards the layer's size. A sparse file counts only with
+// the disk space that it occupies, not with its holes.
 func (t *layerSize) add(e *entry, length int64) error {
 	return t.addBytes(e, min(length, e.dataBytes()))
 }

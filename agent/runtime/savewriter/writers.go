@@ -67,10 +67,11 @@ func isNilOrGone(err error) bool {
 	return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
 
-// addMappings adds to w the files that one thread can write through shared memory mappings. dir is the thread's
-// directory in /proc. found is true if the thread has any mapping, shared or not.
+// addMappings records in w which files a thread can write through shared memory mappings. dir is the thread's directory
+// in /proc. The boolean result is true if the thread has any mapping at all, even a private one.
 //
-// addMappings decrements *remaining for each shared mapping that it inspects, and fails if the value drops below 0.
+// *remaining is how many more shared mappings may be inspected. addMappings counts it down, and fails if the thread has
+// more than that.
 func (w *Writers) addMappings(dir string, remaining *int) (found bool, err error) {
 	f, err := os.Open(dir + "/maps")
 	if err != nil {

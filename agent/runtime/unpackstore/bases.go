@@ -22,8 +22,11 @@ type Bases struct {
 	byOwner map[string][]runtime.Origin
 }
 
-// Remember records the image from which a container was started. Call it when the container's files are saved. Remember
-// does nothing if Docker Engine does not have the image, or if the agent cannot read the image's layers separately.
+// Remember records the image from which a container was started, so that its layers can be reused when the saved
+// container runs on this node again. Call it when the container's files are saved.
+//
+// Remember does nothing if there are no layers to reuse. That is the case if Docker Engine does not have the image, or
+// if the agent cannot read the image layer by layer.
 func (b *Bases) Remember(owner string, image runtime.Origin) {
 	if image.DiffIDs == nil || image.Layers == nil {
 		return

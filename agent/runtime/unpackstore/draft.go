@@ -49,8 +49,9 @@ func (s *Store) Begin(owner, repository string) *Draft {
 	return &Draft{store: s, owner: owner, repository: repository, held: map[string]*layer{}}
 }
 
-// ownerAndBlobKeys returns keys for the layer w in Store.byKey. One key combines the image's owner with the layer's
-// digest. A layer from the object store has a second key, made from its blob id.
+// ownerAndBlobKeys returns lookup keys with which later images can find the unpacked layer w in Store.byKey and reuse
+// it. One key combines the image's owner with the layer's digest, so it matches only for that owner. A layer from the
+// object store has a second key, made from its id in that store.
 func (d *Draft) ownerAndBlobKeys(w Wanted) []string {
 	if w.Blob != "" {
 		return []string{blobPrefix + w.Blob, ownerKey(d.owner, w.Content)}
@@ -58,8 +59,9 @@ func (d *Draft) ownerAndBlobKeys(w Wanted) []string {
 	return []string{ownerKey(d.owner, w.Content)}
 }
 
-// allKeys returns ownerAndBlobKeys, plus a key for the image's registry repository if there is one. That key lets every
-// owner with access to the repository reuse the layer.
+// allKeys returns all keys under which the Store may have the layer w. For an image from a registry, it adds a key for
+// the image's repository to the keys from ownerAndBlobKeys. This extra key lets every owner with access to the
+// repository reuse the layer.
 func (d *Draft) allKeys(w Wanted) []string {
 	if d.repository != "" {
 		return append(d.ownerAndBlobKeys(w), repositoryKey(d.repository, w.Content))
@@ -81,18 +83,21 @@ func (d *Draft) Take(w Wanted) bool {
 		default:
 			l.users++
 			d.held[w.Content] = l
-			// Don't add the repository's key, which would let every owner with access to the repository reuse the
-			// layer. Only a download proves that the repository really has the layer. The image's manifest is no proof,
-			// because it can name any digest.
+			// Register the layer for this owner, but not for the image's repository. Otherwise every owner with access
+			// to that repository could reuse the layer. Only a download proves that a repository really has a layer.
+			// The image's manifest is no proof, because it can name any digest.
 			s.addKeysLocked(l, d.ownerAndBlobKeys(w)...)
 		}
 	}
 	return d.held[w.Content] != nil
 }
 
-// Unpack downloads and unpacks a layer that Take has not found, and adds the layer to the image under construction. It
-// verifies the download against from.Digest and from.DiffID, but not against w.Content. The caller must therefore
-// ensure that these digests describe the same layer. Unpack returns the same errors as unpack.Layer.
+// Unpack downloads and unpacks the layer w, and adds it to the image under construction. Call it if the method Take has
+// found no usable copy of the layer on this node. Unpack returns the same errors as unpack.Layer.
+//
+// The download is verified only against the digests in the unpack.Source (Digest and DiffID). The layer is then stored
+// under the digest w.Content, which is not verified. The caller must ensure that w and the Source describe the same
+// layer.
 func (d *Draft) Unpack(ctx context.Context, w Wanted, from unpack.Source, budget *unpack.Budget) error {
 	err := d.create(w.Content, d.allKeys(w), func(dir string) (unpack.Result, error) {
 		result, err := unpack.Layer(ctx, dir, from, budget)
@@ -134,15 +139,16 @@ func (d *Draft) create(content string, keys []string, fill func(dir string) (unp
 	}
 	s.mu.Unlock()
 	if err != nil {
-		// If the deletion fails, Store.List reports the leftover layer as useless, and a later cleanup removes it.
+		// If the deletion fails, the layer stays in the Store, marked as unusable. A later cleanup then tries again.
 		_ = s.delete(l)
 	}
 	return err
 }
 
-// Commit completes the image and writes its record r to disk. It fills in r.ID, r.Owner, r.Repository and r.Top. It
-// also fills in each empty Dir in r.Layers. Take or Unpack must already have added such a layer to d, under the same
-// Content digest.
+// Commit completes the image and writes the given Record to disk. It fills in r.ID, r.Owner, r.Repository and r.Top.
+//
+// If an element of r.Layers has an empty Dir, Commit sets it to the directory of the draft's layer with the same
+// Content digest. The caller must have added that layer with d.Take or d.Unpack.
 func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	s := d.store
 	r.ID = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(rand.Text())))
@@ -179,9 +185,9 @@ func (d *Draft) Commit(ctx context.Context, r Record) (Image, error) {
 	return r.Image, nil
 }
 
-// Close stops protecting the layers that d has collected, so that they may be removed. If Commit was not called or has
-// failed, the layers still stay in the Store for now, so that a retry need not download them again. Store.List reports
-// such a layer separately, because it belongs to no image.
+// Close releases the layers that d holds, so that they can be removed later. It does not remove them itself, even if
+// Commit has failed or was never called. A retry therefore need not download them again. Store.List reports each layer
+// that belongs to no image as an item of its own.
 func (d *Draft) Close() {
 	d.store.mu.Lock()
 	defer d.store.mu.Unlock()

@@ -130,8 +130,8 @@ func (s *Store) Open(dir string, inherits bool) error {
 	s.resetLocked()
 	for _, e := range entries {
 		if err := s.loadLocked(e.Name()); err != nil {
-			// Discard everything that was loaded so far. In a partly loaded Store, the layers of a missing image would
-			// look unused, and could be deleted while containers use them.
+			// Discard everything that was loaded so far. If an image has not been loaded, its layers would look unused,
+			// and could be deleted while containers still use them.
 			s.dir = ""
 			s.resetLocked()
 			return err
@@ -168,8 +168,9 @@ func (s *Store) loadLocked(entry string) (err error) {
 	case suffix == layerSuffix:
 		l := s.layerLocked(name)
 		err = readJSON(path, l)
-		// An unflushed layer from an earlier boot is not used, because a power cut may have destroyed any part of it.
-		// Boot is empty once the layer has been flushed.
+		// Use the layer only if its files can be trusted. l.Boot is empty if they have been flushed to the disk.
+		// Otherwise it holds the id of the Linux boot during which they were written. If the machine has rebooted
+		// since, a power cut may have destroyed any part of them.
 		if err == nil && (l.Boot == "" || l.Boot == s.boot) {
 			s.publishLocked(l)
 		}

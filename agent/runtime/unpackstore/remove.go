@@ -79,8 +79,8 @@ func (s *Store) Blobs() (ids []string) {
 	return ids
 }
 
-// EachOwned calls do for each layer, once for every owner who may use the layer without downloading it again. content
-// is the digest of the layer's content.
+// EachOwned calls do() once for each pair of a layer and an owner who may use that layer without downloading it again.
+// The arguments are the owner and the digest of the layer's content.
 func (s *Store) EachOwned(do func(owner, content string)) {
 	s.mu.Lock()
 	keys := slices.Collect(maps.Keys(s.byKey))
@@ -113,8 +113,10 @@ func (l *layer) hasBlob() bool {
 }
 
 // Remove removes an image, or a single layer that belongs to no image. An image's layers are removed with it, unless
-// another image uses them. If keepWithBlob is set, Remove also keeps each layer whose archive (its blob) is still in
-// the object store. List then reports these layers as separate items.
+// another image uses them.
+//
+// If keepWithBlob is true, Remove also keeps the image's layers whose archive (blob) is still in the object store,
+// because a later version of the image may need them. List then reports each kept layer as an Item of its own.
 //
 // Remove returns runtime.ErrImageInUse for an image that a container uses. It returns the same error for a layer that
 // an image uses, even if that image is still being unpacked.
@@ -168,8 +170,9 @@ func (s *Store) detach(id string, keepWithBlob bool) (unused []*layer, _ error) 
 // s.layers as unusable, so that a later cleanup tries again.
 func (s *Store) delete(l *layer) error {
 	err := os.RemoveAll(l.dir + layerSuffix)
-	// The record, which was just removed, marks the layer as complete. Flush its removal to the disk before deleting
-	// the layer's files. Otherwise a power cut could bring back the record without the files.
+	// The ".layer" file that was just removed marks the layer as complete. Flush that removal to the disk before
+	// deleting the layer's directory. Otherwise the ".layer" file could reappear after a power cut, and a half-deleted
+	// layer would look complete.
 	if err == nil && l.Boot == "" && exists(l.dir) {
 		err = atomicfile.SyncDir(filepath.Dir(l.dir))
 	}

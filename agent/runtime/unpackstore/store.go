@@ -44,9 +44,9 @@ type Store struct {
 	mu   sync.Mutex
 	dir  string
 	boot string
-	// inherits applies when a layer's tar archive has a file such as a/b, but no entry for the directory a. If inherits
-	// is true, the directory keeps the uid, gid and permissions that it has in lower layers. Otherwise it belongs to
-	// root.
+	// The field inherits decides the uid, gid and permissions of a directory that is missing from a layer's tar
+	// archive. For example, the archive may have "etc/hosts" but no entry for "etc". If the field is true, the
+	// directory keeps the values that it has in lower layers. Otherwise it belongs to root.
 	inherits bool
 	layers   map[string]*layer // This map is indexed by the name of the layer's directory.
 	byKey    map[string]*layer
@@ -104,8 +104,8 @@ type image struct {
 	storeLayers []*layer
 	// refs lists the image references with which tasks have most recently asked for the image.
 	refs []string
-	// lastUsedOnDisk is the value of lastUsed that Find last wrote to the disk, as the modification time of file. It
-	// can lag behind lastUsed.
+	// lastUsedOnDisk is the copy of lastUsed that was last saved to disk, as the modification time of the image's file.
+	// Store.Find saves it at most once a minute, so it can lag behind lastUsed.
 	lastUsedOnDisk time.Time
 	lastUsed       time.Time
 }
@@ -129,9 +129,11 @@ func New(log *slog.Logger) *Store {
 	return &Store{log: log, needsFlush: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
-// Find returns an image with the given name, provided that the owner may use all of its layers. It marks the image as
-// just used, and remembers ref, the image reference that the task asked for. The caller must have checked that the
-// owner has access to the named image.
+// Find looks up an image by its name, which is repository@digest for an image from a registry. It marks the image as
+// just used, and remembers the reference (ref) that the task asked for, such as "busybox:1".
+//
+// The caller must have checked that the owner has access to the named image. Even so, Find skips a copy that another
+// owner has downloaded if it reuses a layer that may be private to that other owner.
 func (s *Store) Find(name, owner, ref string) (Image, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,7 +195,8 @@ func (s *Store) shareLocked(i *image, owner string) bool {
 	return true
 }
 
-// addKeysLocked adds lookup keys to a layer. It skips each key that already leads to this or another layer.
+// addKeysLocked adds the layer l to the index s.byKey under each of the keys, and saves the added keys in l.Keys. A key
+// that is already in the index is skipped, even if it belongs to another layer.
 func (s *Store) addKeysLocked(l *layer, keys ...string) {
 	before := len(l.Keys)
 	for _, key := range keys {
@@ -237,8 +240,8 @@ func (s *Store) MarkDamaged(dirs ...string) {
 	}
 }
 
-// RetireBase marks each image whose Base is id as unusable for new containers. Such an image reuses the layers of
-// Docker Engine's image with that id.
+// RetireBase takes the id of an image in Docker Engine. It marks every image in the Store that reuses that image's
+// layers as unusable for new containers.
 func (s *Store) RetireBase(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -97,9 +97,10 @@ func TestALayerIsUsedOnlyByThoseWhoHaveProvedItsContent(t *testing.T) {
 	b.get("alice", "", "abc", "c")
 	b.get("alice", "bobs/", "a", "")
 	b = open(t, b.dir)
-	// The last argument of get lists the expected downloads. Bob has to download layer "a", although the node has it.
-	// Alice downloaded that copy from private/, which Bob may be unable to read. She only reused the copy for bobs/, so
-	// nothing proves that bobs/ really contains the layer.
+	// The last argument of get lists the expected downloads. Bob has to download layer "a" from the repository bobs/,
+	// although the node has a copy. That copy came from private/, which Bob may be unable to read. Alice's image from
+	// bobs/ also lists "a", but she reused the copy without a download. So nothing proves that bobs/ really has the
+	// layer.
 	b.get("bob", "bobs/", "a", "a")
 	b.get("bob", "", "bc", "bc")
 	// Carol also has access to the repository private/, so she may reuse the layers that Alice downloaded from it.
@@ -120,8 +121,9 @@ func TestLayersStayWhileAnythingUsesThem(t *testing.T) {
 	b.tidy("ac")
 	b.ForgetBlob("alicec")
 	b.check(b.Remove(second.ID, true))
-	// The argument true makes Remove keep each layer whose archive (blob) is still in the object store, because a newer
-	// version of the image may need that layer. So "a" stays, and "c" is removed because its blob is gone.
+	// Layer "a" stays, because its archive (blob) is still in the object store, and a newer version of the image may
+	// need the layer. Remove keeps such layers if its last argument is true. Layer "c" is removed, because its blob is
+	// gone.
 	b.tidy("a")
 	b.ForgetBlob("alicea")
 	b.tidy("")

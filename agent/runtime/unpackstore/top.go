@@ -18,9 +18,12 @@ import (
 // directories that serve as mount points, and the JSON files that describe the image.
 const topBytes = 32 << 10
 
-// writeTop fills the directory that is mounted above an image's layers. This directory hides whatever the image has at
-// the container's mount points, so that no symbolic link in the image can redirect a mount. Docker Engine does the same
-// (moby, daemon/initlayer). writeTop returns an estimate of the disk space that it has used.
+// writeTop fills dir, which becomes an extra overlay layer on top of the image's layers. It returns an estimate of the
+// disk space that it has used.
+//
+// The extra layer has empty files and directories at the container's mount points, such as /etc/hosts and /proc. They
+// hide any symbolic link that the image has at those paths, so that the image cannot redirect a mount. Docker Engine
+// does the same (moby, daemon/initlayer).
 func writeTop(ctx context.Context, dir string, below mergedDir) (bytes int64, err error) {
 	const mode = 0o755
 	for _, name := range []string{"dev", "etc", "proc", "sys"} {
@@ -43,9 +46,9 @@ func writeTop(ctx context.Context, dir string, below mergedDir) (bytes int64, er
 // layerDir is a directory, such as /etc, as it exists in one layer of an image.
 type layerDir struct {
 	dir string
-	// inherits is true if the layer has implied directories that should take their uid, gid and permissions from lower
-	// layers. An implied directory had no entry of its own in the layer's tar archive, and is marked with
-	// overlaymount.ImpliedMark.
+	// inherits is true if the layer has implied directories, and these should take their uid, gid and permissions from
+	// lower layers. For example, /etc is implied if the layer's tar archive has an entry for /etc/hosts but none for
+	// /etc. On the disk, an implied directory is marked with overlaymount.ImpliedMark.
 	inherits bool
 }
 
@@ -69,9 +72,9 @@ func (m mergedDir) child(name string) (found mergedDir) {
 	return found
 }
 
-// metadataSource returns the element of m that determines the directory's uid, gid and permissions. That is the topmost
-// element that does not inherit them from a lower layer. If all elements inherit, metadataSource returns the topmost
-// one.
+// metadataSource returns the layer from which the directory gets its uid, gid and permissions. That is the topmost
+// layer that sets these values itself, instead of inheriting them from a lower layer. If no layer sets them,
+// metadataSource returns the topmost layer.
 func (m mergedDir) metadataSource() layerDir {
 	i := slices.IndexFunc(m, func(l layerDir) bool {
 		return !l.inherits || !overlaymount.HasMark(l.dir, overlaymount.ImpliedMark)
@@ -79,8 +82,8 @@ func (m mergedDir) metadataSource() layerDir {
 	return m[max(0, i)]
 }
 
-// copyMetadata gives dir the uid, gid, permissions and times that a container should see on the image's directory m. It
-// creates dir if it is missing.
+// copyMetadata copies the uid, gid, permissions and times of the image's directory m to the path dir. It uses the
+// values that a container should see. It creates dir if necessary.
 func (m mergedDir) copyMetadata(dir string) error {
 	var st unix.Stat_t
 	if err := cmp.Or(unix.Lstat(m.metadataSource().dir, &st), os.MkdirAll(dir, 0o755)); err != nil {
@@ -98,7 +101,8 @@ func (m mergedDir) copyMetadata(dir string) error {
 //
 // A directory is implied if a layer's tar archive has files in it, but no entry for the directory itself. An implied
 // directory should keep the metadata that it has in a lower layer. So restoreImplied creates a directory with that
-// metadata in an extra layer, which is mounted above the image's layers. top is the path of m in the extra layer.
+// metadata in an extra layer, which is mounted above the image's layers. The parameter top is a path in that extra
+// layer: if m is the image's /usr, then top is EXTRA_LAYER/usr.
 //
 // The directories cannot be corrected in their own layer. Other images may share that layer but have different lower
 // layers, and so need different metadata.

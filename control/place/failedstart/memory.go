@@ -16,23 +16,30 @@ import (
 const (
 	// maxRecords limits each kind of record in a Memory, because callers choose the keys.
 	maxRecords = 1 << 14
-	// relevantFor is how long a failed start affects other tasks. It exceeds the longest time between two probes.
+	// relevantFor is how long a failed start affects other tasks. While an image registry or the object store is
+	// failing, the leader retries a waiting task at intervals of up to a minute. relevantFor is longer, so that a
+	// failure is not forgotten between two retries.
 	relevantFor = 3 * time.Minute
-	// A node is not blamed for a failed attempt if there was a sign of a shared cause after the attempt was placed, or
-	// up to sharedWithin before that.
+	// A node is not blamed for a failed start if the cause seems to lie outside that node, for example because the
+	// registry fails on other nodes too. Such evidence counts only if it is recent: it may be at most sharedWithin
+	// older than the assignment of the failed attempt to the node.
 	sharedWithin = 10 * time.Second
 	// aloneAfter applies when downloads from a registry or object store fail on several nodes, but work on others. It
 	// is how long that must last before the failing nodes are blamed. At first, a registry that throttles looks the
 	// same as broken nodes.
 	aloneAfter = time.Minute
-	// A node is avoided for slowAvoided after a failed start that has taken slowStart or more. The node has just become
-	// empty, and would otherwise be filled with tasks that hang as long.
+	// If a start fails through the node's fault after 5 s or more (slowStart), similar tasks avoid that node for 20 s
+	// (slowAvoided). The failure has just freed capacity on the node, which would otherwise be filled with more tasks
+	// that hang just as long.
 	slowStart, slowAvoided = 5 * time.Second, 20 * time.Second
 )
 
-// Memory holds the recent failed starts of groups of similar tasks. No group spans owners. The records are not
-// replicated, because they only prevent needless attempts and wrong blame. After a change of leader, Restore rebuilds
-// the records of outages. A Memory is safe for concurrent use.
+// Memory remembers which nodes have recently failed to start which tasks. It groups similar tasks, such as those with
+// the same image. All tasks of a group have the same owner. A Memory is safe for concurrent use.
+//
+// The records are not replicated, because losing them does limited harm: the leader may make needless attempts, or
+// blame a node for a failure that is not its fault. A new leader calls Restore to rebuild the records of outages, such
+// as a failing registry.
 type Memory struct {
 	suits func(*state.Snapshot, *task.Node, *task.Task) bool
 
@@ -42,7 +49,8 @@ type Memory struct {
 	triedAt  time.Time // triedAt is the latest outage.triedAt.
 }
 
-// NewMemory returns an empty Memory. suits reports whether a node could run a task if the node were empty.
+// NewMemory returns an empty Memory. The function passed as "suits" must report whether a node could run a task,
+// ignoring the tasks that are already on that node.
 func NewMemory(suits func(*state.Snapshot, *task.Node, *task.Task) bool) *Memory {
 	m := &Memory{suits: suits}
 	// NewLRU fails only for a size below 1.
@@ -79,8 +87,9 @@ func (all nodeTimes) without(node task.NodeID) nodeTimes {
 type failureKey struct {
 	work    task.Work
 	outcome task.Outcome
-	program uint64  // program is set only for task.StartFailed; see programOf.
-	batch   task.ID // batch is set only in the key of a record about items that have ended.
+	program uint64 // program is set only for task.StartFailed; see programOf.
+	// batch is usually empty. It is set in the keys that remember that no node could start an item of this batch.
+	batch task.ID
 }
 
 // outcomes has every outcome that a failureKey can have.
@@ -107,7 +116,8 @@ func batchKeyOf(t *task.Task, o task.Outcome) failureKey {
 
 var seed = maphash.MakeSeed()
 
-// programOf returns a hash that is equal for tasks which start the same program of the same image in the same way.
+// programOf returns a hash that identifies the program that a task starts. The hash covers the image, the user, the
+// working directory, and the first word of both the entrypoint and the command. Further arguments are ignored.
 func programOf(s *task.Spec) uint64 {
 	parts := [...]string{s.PinnedImage(), cmp.Or(s.Entrypoint...), cmp.Or(s.Command...), s.User, s.Workdir}
 	return maphash.Comparable(seed, parts)
@@ -117,15 +127,22 @@ func programOf(s *task.Spec) uint64 {
 type failures struct {
 	// nodes has the nodes that have failed, and have started no such task since.
 	nodes map[task.NodeID]period
-	// slow has the nodes that are avoided after a slow failure, each with the time of its failure.
+	// slow holds the nodes on which a start took at least 5 s (slowStart) and then failed, each with the time of that
+	// failure. Similar tasks avoid these nodes for a while.
 	slow nodeTimes
-	// sharedAt is the time of the last sign that the cause is not in a single node. startedAt is when such a task last
-	// started.
+	// sharedAt is when something last suggested that these failures are not the fault of a single node. For example, a
+	// task failed on several nodes, or a node that had just failed started one of the tasks.
+	//
+	// startedAt is when a task with this failureKey last started successfully on any node.
 	sharedAt, startedAt time.Time
-	// registryExists means that the registry of these tasks is known to exist, so its address is not a mistake.
+	// registryExists is true once a task with this key has started, or an agent has reported an outage of the task's
+	// registry. From then on, a registry that does not respond counts as an outage, and not as a wrong host in the
+	// image's name.
 	registryExists bool
 
-	// reason is set only in the record of a batch. It says why the last item that no node could start has failed.
+	// reason is set only in the record of a batch. When no node can start one of the batch's items, reason stores that
+	// item's failure message, replacing any earlier one. Other items that fail with the same message are not tried on
+	// further nodes.
 	reason string
 }
 
@@ -150,7 +167,8 @@ func (f *failures) noteFailure(a task.Attempt, blame task.Blame) {
 		own.first = now
 	}
 	own.last = now
-	// Another owner may have filled the node's disk, so the node is not set aside for the owner of this task.
+	// A full disk does not count as a failure of the node, because another owner may have filled it. The leader should
+	// not keep this owner's tasks off the node for that reason.
 	if blame != task.BlameDisk {
 		f.nodes[a.Node] = own
 	}
@@ -183,8 +201,8 @@ func (f *failures) noteStart(a *task.Attempt, now time.Time) {
 	if !failed {
 		return
 	}
-	// This node has failed recently and works now, so the cause was temporary. Other nodes that failed at the same time
-	// are not blamed either.
+	// If this node failed only recently and works now, the cause was temporary, and may have hit other nodes too.
+	// Record the time, so that no node is blamed for a similar start that has failed up to now.
 	if within(now, own.last, relevantFor) {
 		f.sharedAt = now
 	}
@@ -193,13 +211,18 @@ func (f *failures) noteStart(a *task.Attempt, now time.Time) {
 	}
 }
 
-// blames reports whether the node of a failed attempt is at fault, now that its task has started on another node.
+// blames reports whether a failed attempt was its node's fault. It is called once the same task has started on another
+// node. The node is blamed only if both conditions hold:
+//   - The node has not started a similar task since it failed.
+//   - There has been no sign of a cause that affects several nodes, such as a registry outage. Signs count from
+//     10 s (sharedWithin) before the attempt was placed.
 func (f *failures) blames(a task.Attempt) bool {
 	_, stillFails := f.nodes[a.Node]
 	return stillFails && !f.sharedAt.After(a.PlacedAt.Add(-sharedWithin))
 }
 
-// slowNodes returns the nodes that a new task avoids, because a similar task has just hung there.
+// slowNodes returns the nodes that t should avoid, because its start would probably hang there. On each of them, a
+// similar task has failed to start within the last 20 seconds, and took at least 5 seconds to fail.
 func (m *Memory) slowNodes(t *task.Task, now time.Time) (slow nodeTimes) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

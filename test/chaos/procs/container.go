@@ -32,7 +32,7 @@ type container struct {
 	from    int64 // from is how many bytes of output the agent had read before it restarted.
 	mu      sync.Mutex
 	pid     int
-	began   string // began is the start time in kernel ticks. It tells this process from a later one with its pid.
+	began   string // began is the process's start time from /proc/PID/stat. It is used to detect a reused pid.
 	dead    bool   // dead is set by Kill, and makes a later Start fail.
 	end     time.Duration
 }
@@ -63,7 +63,7 @@ func (c *container) Start(context.Context) error {
 		return fmt.Errorf("start the program: %w", err)
 	}
 	c.pid, c.began = cmd.Process.Pid, startOf(cmd.Process.Pid)
-	go cmd.Wait() // This only reaps the process, which writes its exit status to the file "exit" in c.dir.
+	go cmd.Wait() // This only reaps the process. The process itself writes its exit status to c.dir/exit.
 	return nil
 }
 

@@ -28,7 +28,8 @@ const (
 	Hanging         Fault = "hangs when it creates containers"
 )
 
-// Outage simulates a failing registry, so a test sets it on all nodes. It affects only the images of FailingRegistry.
+// Outage makes requests for the images of one registry, FailingRegistry, fail with status 502. It simulates a fault of
+// the registry and not of a node, so a test sets it on all nodes.
 const Outage Fault = "gets errors from one registry"
 
 // FailingRegistry is the host that Outage affects.

@@ -12,8 +12,9 @@ import (
 	harness "ecs/test/harness/cluster"
 )
 
-// One team has its images in the registry, and the other stores every fourth in the cluster. All tasks are submitted at
-// once.
+// Two teams submit all their tasks at once, and each task has a different image. Together the images are ten times as
+// large as the disk. All of ann's images come from the registry. A quarter of bob's are stored images, and the rest
+// come from the registry.
 func TestTwoTeamsRunImagesOfTenTimesTheDisk(t *testing.T) {
 	s := newStage(t, 1)
 	teams := []*stage{s.team("ann"), s.team("bob")}
@@ -74,7 +75,8 @@ func TestSandboxesThatHoldImagesGiveWayOnlyToASmallerOwner(t *testing.T) {
 	}
 }
 
-// A sandbox leaves enough space for the node to take tasks, but too little for it to pull another team's image.
+// An idle sandbox nearly fills the disk of the agent a1. The agent still takes tasks, but has no room to pull another
+// team's image. All items of that team's batch must succeed anyway.
 func TestAnImageThatDoesNotFitBesideARestingSandboxFailsNoItem(t *testing.T) {
 	s := newStage(t, 2)
 	hog, other := s.team("hog"), s.team("other")
@@ -117,7 +119,8 @@ func TestATaskWhoseOutputsDoNotFitOnAFullDiskIsRetried(t *testing.T) {
 	}
 }
 
-// For a moment no container of the machine gets a terminal, so this test must not run beside others.
+// This test briefly uses up the machine's pseudo-terminals, so that no container can open one. It must therefore not
+// run in parallel with other tests.
 func TestASandboxThatTakesTheTerminalsGivesWay(t *testing.T) {
 	s := newStage(t, 1)
 	hog := s.team("hog")

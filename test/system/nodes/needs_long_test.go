@@ -152,10 +152,10 @@ func (s *stage) chattr(pattern string) (repair func()) {
 func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	s := newStage(t, 1)
 	s.prints("run", s.app, "sleep", "0")
-	// The agent has a self-test for direct starts, which are starts without Docker. That self-test must run here while
-	// the disk has no free inodes, but the agent repeats it only while containers fail to start. So:
-	//  1. Make a start fail, by making Docker's directories immutable.
-	//  2. Use up the inodes. If this came first, the start would fail before it reaches Docker.
+	// This test needs the agent's self-test for direct starts (starts without Docker) to run while the disk has no free
+	// inodes. Once the self-test has passed, the agent repeats it only while containers fail to start. So:
+	//  1. Make Docker's directories immutable, so that a start fails in Docker.
+	//  2. Only then use up the inodes. Otherwise the start would fail before it reaches Docker.
 	repair := s.chattr(filepath.Join(s.engines[0].Dir, "lib", "*"))
 	s.prints("run", "-d", "--cap-add", "CHOWN", s.app, "sleep", "0")
 	harness.Within(t, time.Minute, "a1 is unfit", func() bool { return s.node("a1").Unfit != "" })
@@ -164,7 +164,7 @@ func TestDirectStartsReturnAfterAShortageOfInodes(t *testing.T) {
 	if _, _, code := s.Ecsctl("doctor", "--cluster"); code != 1 {
 		t.Errorf("doctor exits with %d, want 1", code)
 	}
-	// Keep the disk out of inodes while the agent checks several times whether it can start containers.
+	// Leave the disk without free inodes long enough for the agent to run its self-test several times.
 	time.Sleep(15 * time.Second)
 	free()
 	harness.Within(t, 2*time.Minute, "a1 starts containers directly again", func() bool {

@@ -90,9 +90,12 @@ func (s *stage) takeBytes() (repair func()) {
 	return func() { s.must(s.engines[0].Disk.Free()) }
 }
 
-// One team's idle sandbox fills most of a node's disk, and another team's batch must still succeed. If the sandbox
-// leaves less than 5 % free, the node refuses tasks, so every item of the batch must succeed on the other node without
-// a retry. If the sandbox leaves more, items can run on its node and fill the disk, so the test allows retries.
+// One team's idle sandbox fills most of a node's disk, and another team's batch must still succeed. There are two
+// cases:
+//
+//   - Less than 5 % of the disk stays free. The node then refuses tasks, so all items run on the other node, and
+//     must succeed without a retry.
+//   - More stays free. Items may then run on the sandbox's node and fill its disk, so the test allows retries.
 func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 	s := newStage(t, 2)
 	hog, other := s.team("hog"), s.team("other")

@@ -43,8 +43,8 @@ func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, er
 		defer unix.Close(parent)
 		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
 		a := archive{out: tar.NewWriter(to), firstNames: map[[2]uint64]string{}, namesLeft: maxNames}
-		// If name is "/", the prefix "./" turns it into ".". Given an absolute path, the kernel would ignore the file
-		// descriptor parent and use the root of the machine.
+		// The path must be relative. With an absolute path, the kernel would ignore the directory descriptor (parent)
+		// and start at the host's root. path.Base("/") is "/", so the prefix "./" is added to turn that into ".".
 		err := a.add(parent, path.Clean("./"+path.Base(name)))
 		if err == nil {
 			err = a.out.Close()

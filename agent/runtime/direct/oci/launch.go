@@ -41,9 +41,10 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	var err error
 	var launching sync.WaitGroup
 	launching.Go(func() { err = overlaymount.Isolated(func() error { return c.launch(ctx, program) }) })
-	// With cgroup v1, moving a process into a cgroup blocks for 10 to 20 ms, unless another move has just happened.
-	// ExpectMove makes a dummy move now, so that the delay passes while the container is being prepared. If another
-	// Start is in progress, its move has the same effect.
+	// With cgroup v1, moving a process into a cgroup blocks for 10 to 20 ms, unless another move has just happened. The
+	// OCI runtime is about to make such a move. ExpectMove makes a dummy move now, so that the delay passes while the
+	// container is being prepared. No dummy move is needed if another container is starting, because that start also
+	// moves a process.
 	//
 	// ExpectMove runs in this goroutine, because a new goroutine might not run until after the OCI runtime's real move.
 	if alone {

@@ -64,8 +64,9 @@ func (c config) withLimits(l Limits) *config {
 	return &c
 }
 
-// checkLimits checks that withLimits sets resource limits in the same way as Docker, and returns an Unsupported error
-// if not. Docker has generated c from the limits in original, so applying those limits to c again must change nothing.
+// checkLimits checks that this package sets resource limits in the same way as Docker, and returns an Unsupported error
+// if not. It is given the limits from which Docker has generated the configuration c. If the two agree, applying those
+// limits to c again changes nothing.
 func (c *config) checkLimits(original Limits) error {
 	ours := c.withLimits(original)
 	if len(c.linux.child("resources").child("unified")) > 0 || !sameJSON(c.linux, ours.linux) || !sameJSON(c.mounts, ours.mounts) {

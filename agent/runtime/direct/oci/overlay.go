@@ -120,7 +120,8 @@ func (t *Reference) Fits(dir string) bool {
 	return len(strings.Join(t.Image.Layers.Lower, ":"))+2*len(dir)+otherOptions < os.Getpagesize()
 }
 
-// makeVolumes creates the directory of each volume below root, unless the image already has it.
+// makeVolumes creates a directory for each of the image's volumes, unless that directory already exists. root is the
+// host path of the container's root file system.
 func (i Image) makeVolumes(root string) error {
 	for _, volume := range i.Volumes {
 		// The resolved path stays valid, because the container has no process yet that could change a symbolic link.
@@ -135,18 +136,19 @@ func (i Image) makeVolumes(root string) error {
 	return nil
 }
 
-// moveAccountFilesAside renames /etc/passwd and /etc/group below root if they could prevent the container's start. For
-// example, a named pipe at one of these paths would block the start forever. ecs-init moves the files back later.
+// moveAccountFilesAside renames the container's /etc/passwd and /etc/group if they could prevent its start. For
+// example, a named pipe at one of these paths would block the start forever. ecs-init moves the files back later. root
+// is the path of the container's root directory.
 //
-// /etc can't be a symbolic link that leads out of root. Docker and the agent both put a layer on top of every image,
-// and /etc is a real directory in that layer.
+// The renames cannot reach the host's files, because the container's /etc is never a symbolic link. Docker and the
+// agent both put a layer on top of every image, and /etc is a real directory in that layer.
 func moveAccountFilesAside(root string) error {
 	for _, name := range initwire.AccountFiles {
 		info, err := os.Lstat(root + name)
 		if err != nil || initwire.IsPlainAccountFile(info.Mode(), info.Size()) {
 			continue
 		}
-		// Clear the target of the rename, because the sandbox may have created a file or directory there.
+		// Remove whatever is at the file's new path, because the sandbox may have created a file or directory there.
 		if err := os.RemoveAll(root + initwire.Aside(name)); err != nil {
 			return err
 		}

@@ -33,8 +33,9 @@ func cgroupParent() (string, error) {
 	return delegatedCgroup(delegatedFile)
 }
 
-// delegatedCgroup reads a cgroup's path from file, and fails if the file holds no complete path. There is no fallback,
-// because a systemd service may create cgroups only below a cgroup that systemd has delegated.
+// delegatedCgroup returns the cgroup path that is stored in the given file. It fails unless the file holds an absolute
+// path and a final newline. It can't use a default cgroup instead, because a systemd service may create cgroups only
+// below one that systemd has delegated.
 func delegatedCgroup(file string) (string, error) {
 	text, _ := os.ReadFile(file)
 	if group, complete := strings.CutSuffix(string(text), "\n"); complete && path.IsAbs(group) {
@@ -50,8 +51,8 @@ func CheckParent() error {
 	return err
 }
 
-// CheckWritable returns an Unsupported error if dir is mounted read-only, so that the agent can't create containers in
-// it. The agent's systemd unit causes that if its ReadWritePaths do not cover dir.
+// CheckWritable returns an Unsupported error if dir is mounted read-only, because the agent then can't create
+// containers there. systemd mounts dir read-only if the setting ReadWritePaths in the agent's unit does not cover it.
 func CheckWritable(dir string) error {
 	if errors.Is(unix.Access(dir, unix.W_OK), unix.EROFS) {
 		return Unsupported(fmt.Sprintf("the agent may only read the engine's directory: run `systemctl edit ecs-agent`, "+

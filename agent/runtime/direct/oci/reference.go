@@ -47,8 +47,8 @@ type Reference struct {
 	// the reference container has no network. Every new container gets its own writable copy of these files. The caller
 	// may change the map until the first container is created.
 	Files map[string]string
-	// Image holds the layers and volumes of the image that Docker runs in the reference container. The containers that
-	// copy the configuration may use other images.
+	// Image holds the layers and volumes of the reference container's own image. A new container can copy the
+	// configuration and still run a different image.
 	Image Image
 
 	config *config
@@ -93,7 +93,8 @@ type config struct {
 	mounts                    []object
 	env                       []string
 	rlimits                   []rlimit
-	// files maps each key of Reference.Files to the path on the host where the engine has written that file.
+	// files lists the container's network files, such as /etc/hosts. It maps each file's path in the container to the
+	// path on the host where the engine has written the file.
 	files map[string]string
 	// parent is the cgroup-parent that the operator has set for the engine, or "".
 	parent string
@@ -215,14 +216,15 @@ func parseConfig(text []byte) (*config, error) {
 	if strings.HasPrefix(c.all.text("ociVersion"), "1.") {
 		c.all = c.all.with("ociVersion", specVersion)
 	}
-	// Drop Docker's hook for the network setup. When the agent starts a container from this configuration, it sets up
-	// the network itself. If there is any other hook, known.check returns an error.
+	// Drop all hooks. The only expected hook is Docker's network setup, and the agent sets up the network itself for
+	// the containers that it starts from this configuration. If the configuration had any other hook, the check on the
+	// next line rejects it as unsupported.
 	delete(c.all, "hooks")
 	return &c, known.check()
 }
 
-// addMount adds a mount from Docker's OCI configuration to c, unless the mount is a volume. It returns an Unsupported
-// error for a volume in /dev, /proc or /sys.
+// addMount adds a mount from Docker's OCI configuration to c. It skips volumes, because the containers that reuse the
+// configuration must not share them. For a volume in /dev, /proc or /sys, it returns an Unsupported error.
 func (c *config) addMount(m object) error {
 	source := m.text("source")
 	destination := m.text("destination")

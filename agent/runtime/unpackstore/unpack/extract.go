@@ -142,8 +142,9 @@ func (x *extraction) apply(ctx context.Context, h *tar.Header, data sparse.Map) 
 		return err
 	}
 	if x.result.HasImpliedDirs {
-		// A tar may list a directory after the files in it. makeImplied has then already created the directory and set
-		// ImpliedMark, which claims that the tar has no entry for it. Remove the wrong mark.
+		// A tar may list a directory after the files in it. In that case, the directory was created earlier for those
+		// files, and was given an extended attribute that means "the tar has no entry for this directory". The entry
+		// has now appeared, so remove the attribute.
 		_ = unix.Lremovexattr(at, overlaymount.ImpliedMark)
 	}
 	return x.dirTimes.Encode(dirTime{at, timespecOf(h.ModTime)})
@@ -163,15 +164,17 @@ func (x *extraction) makeParent(name string) (resolved string, err error) {
 	return resolved, x.makeImplied(x.lastParent)
 }
 
-// resolveParent resolves the symbolic links in all but the last element of a path. Their targets need not exist.
+// resolveParent resolves the symbolic links in the directory part of a path. For example, if /lib is a link to
+// /usr/lib, then /lib/x becomes /usr/lib/x, even if /usr/lib does not exist. The last element, x, is never resolved.
 func resolveParent(name string) (string, error) {
 	dir, base := path.Split(name)
 	dir, err := rooted.RootPath("/", dir)
 	return path.Join(dir, base), err
 }
 
-// makeImplied creates a missing directory and its missing parents. It marks each with overlaymount.ImpliedMark, to
-// record that the tar had no entry for the directory.
+// makeImplied creates dir and its parents if they are missing. A tar may list the file a/b without listing the
+// directory a, which is then called implied. makeImplied sets the extended attribute overlaymount.ImpliedMark on each
+// directory that it creates, to record that the directory's owner and mode did not come from the tar.
 func (x *extraction) makeImplied(dir string) error {
 	info, err := os.Lstat(dir)
 	if err == nil && !info.IsDir() {

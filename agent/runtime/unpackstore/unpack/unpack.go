@@ -35,7 +35,8 @@ const usualZstdWindow, maxWindow = 16 << 20, 128 << 20
 const gzipMagic = "\x1f\x8b\x08"
 
 var (
-	// ErrInvalid means that the downloaded layer itself is faulty, so no other node could unpack it either.
+	// ErrInvalid means that a downloaded layer is corrupt or cannot be unpacked. The layer itself is faulty and would
+	// fail on every node, unless the error also wraps ErrWrongBytes.
 	ErrInvalid = errors.New("a layer is corrupt or cannot be unpacked")
 	// ErrWrongBytes means that the downloaded bytes do not match Source.Digest. The server has sent something other
 	// than the layer, such as a maintenance page, and the layer itself may be sound. An error that wraps ErrWrongBytes
@@ -64,8 +65,9 @@ type Budget struct {
 	Bytes int64
 
 	written, read atomic.Int64
-	// largeWindow is held while a layer is decompressed with xz, or with a zstd window above usualZstdWindow. To limit
-	// memory use, only one such layer of the image is decompressed at a time.
+	// largeWindow is locked during a decompression that may need much memory, so that only one of them runs at a time
+	// for the image. That applies to every xz layer, and to a zstd layer whose window (the recent output that the
+	// decoder keeps in memory) may exceed 16 MiB.
 	largeWindow sync.Mutex
 }
 
@@ -96,10 +98,11 @@ func Layer(ctx context.Context, dir string, from Source, budget *Budget) (Result
 	return result, err
 }
 
-// Verify copies the bytes of a layer unchanged to the writer, and meanwhile decompresses them to check Source.Digest
-// and Source.DiffID. It writes no files and does not need root. The writer receives the bytes before they are verified,
-// so they must not be used unless Verify returns nil. An error of the writer is returned as it is. The other errors are
-// those of Layer.
+// Verify copies a layer unchanged to an io.Writer. At the same time it decompresses the layer, and checks it against
+// from.Digest and from.DiffID. It writes no files and does not need root.
+//
+// The bytes are written before they are verified, so do not use them unless Verify returns nil. If a write fails,
+// Verify returns that error unwrapped. Otherwise it can return the same errors as the function Layer.
 func Verify(ctx context.Context, from Source, to io.Writer, budget *Budget) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -125,12 +128,14 @@ func (s cancelingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// readLayer downloads, decompresses and verifies a layer, and passes its tar to consume. If ctx has ended, readLayer
-// returns context.Cause(ctx). Otherwise it reports an error from consume as ErrInvalid, except for ErrTooLarge and
-// errNoXz.
+// readLayer downloads, decompresses and verifies a layer, and passes its tar to the callback consume. If ctx has ended,
+// readLayer returns context.Cause(ctx).
+//
+// If the callback fails, the layer is taken to be faulty, and the returned error wraps ErrInvalid. Two errors are
+// returned unchanged instead: ErrTooLarge, and errNoXz (this node can't start the program xz).
 func readLayer(ctx context.Context, from Source, budget *Budget, consume func(plain io.Reader) error) error {
-	// The download has its own pipeline, so that it can continue after decompressing or unpacking has failed. The
-	// digest of the complete download is needed to tell the cause of such a failure.
+	// The download has its own pipeline, so that it can continue after decompressing or unpacking has failed. Only the
+	// digest of the complete download shows whether the server has sent wrong bytes or the layer itself is faulty.
 	download := newPipeline(ctx)
 	downloaded := download.step(func(to io.Writer) error {
 		err := from.Copy(download.ctx, to)
@@ -249,8 +254,9 @@ func decompress(to io.Writer, packed io.Reader, budget *Budget) error {
 // errNoXz is a fault of the node, so it does not wrap ErrInvalid.
 var errNoXz = errors.New("a layer is compressed with xz, and this node can't start the program xz")
 
-// unxz decompresses an xz stream with the program xz, as Docker Engine does. A stream's header says how much memory the
-// decoder must allocate. The program can put a limit on that amount, and the libraries for Go cannot.
+// unxz decompresses an xz stream by running the xz command, as Docker Engine does. It uses the command because a
+// stream's header dictates how much memory the decoder allocates. The command can limit that memory, and the Go
+// libraries for xz cannot.
 func unxz(to io.Writer, from io.Reader) error {
 	xz := exec.Command("xz", "--decompress", "--stdout", fmt.Sprint("--memlimit-decompress=", maxWindow))
 	xz.Stdin = from
@@ -272,8 +278,8 @@ func unxz(to io.Writer, from io.Reader) error {
 	return nil
 }
 
-// gunzip decompresses a gzip stream, which consists of one or more members. It leaves the bytes after the last member
-// unread.
+// gunzip decompresses one gzip stream, or several that are concatenated (RFC 1952 calls them members). It leaves any
+// bytes after the last one unread.
 func gunzip(to io.Writer, from *bufio.Reader) error {
 	var member gzip.Reader
 	for {
