@@ -17,8 +17,8 @@ const (
 	// writeSpeed is the most that a program is assumed to write, in bytes per second.
 	writeSpeed   = 4 << 30
 	longestPause = time.Second
-	// slowPause is the usual lower limit for the pause. The pause gets shorter only if a running task or the holder of
-	// a reservation could soon fill the disk. While a disk has a reservation, slowPause is the upper limit instead.
+	// slowPause is the shortest pause while nothing could soon fill the disk. It is also the longest pause while space
+	// is reserved on the disk, for example for an image download.
 	slowPause = 100 * time.Millisecond
 	// fastPause is the shortest pause while the disk could soon be filled by a running task, or by work that has
 	// reserved disk space, such as an image download.

@@ -374,8 +374,7 @@ type Exit struct {
 	StartedAt time.Time
 	// Run is how long the program ran.
 	Run time.Duration
-	// WriteBase writes all files of the container's image as one layer, without the container's changes. It fails if
-	// the engine does not store those changes separately from the image. Origin.Included is true in that case.
+	// Output is how long it took, after the program had ended, to receive the rest of its output.
 	Output time.Duration
 }
 

@@ -68,9 +68,9 @@ type SaveRequest struct {
 	Saved []string
 	// MaxGrowth is the number of bytes by which the unpacked image may grow, compared with the image in Saved.
 	MaxGrowth int64
-	// Quota limits the size in bytes that the new layer may reach by merging. To merge is to copy the files of earlier
-	// layers into the new layer, which then replaces those layers. Zero means no limit. The save ignores Quota if the
-	// image would otherwise grow by more than MaxGrowth or have too many layers.
+	// Quota limits merging. A save may merge earlier layers into the new layer, which then replaces them. It does so
+	// only while the new layer stays below Quota bytes. Zero means no limit. The save merges more than Quota allows if
+	// that is needed to keep the image within MaxGrowth, or within the limit on the number of layers.
 	Quota int64
 	// Spool is a temporary file for copies of the changed files. The new layer is written from these copies, so the
 	// container can keep running meanwhile. If Spool is nil, the container stays frozen until the layer has been

@@ -49,7 +49,9 @@ type lookout struct {
 	cfg   *Config
 	conns *connections
 	quiet *time.Timer
-	heard atomic.Bool // heard is true if the watched node has answered since the current search began.
+	// heard is true if the watched node has answered since the agent last began to ask the other control nodes who
+	// leads.
+	heard atomic.Bool
 	// registering is true while the agent waits for the leader to register this node. The leader must first commit the
 	// registration to the Raft log, so a late answer does not mean that the connection is stuck.
 	registering atomic.Bool

@@ -57,8 +57,8 @@ type imageRecord struct {
 	recheckDue time.Time
 	// pending is the check that was requested but has not begun, or nil.
 	pending *check
-	// checkedFailures holds the error messages of the failed container starts after which the image was checked.
-	// Another failure with one of these messages triggers no new check.
+	// checkedFailures holds error messages with which containers of this image have failed to start. Each has already
+	// caused a check of the image, so the same message does not cause another.
 	checkedFailures []string
 }
 

@@ -213,8 +213,8 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// source returns an unpack.Source that downloads the layer and says how to verify it. The counter arrived counts the
-// downloaded bytes.
+// source returns an unpack.Source that downloads the layer and says how to verify it. It adds the downloaded bytes to
+// the given counter.
 //
 // A layer of a stored image is verified by the digest of its compressed form (Digest). That is enough, because the
 // control nodes have checked that it holds the right files. Nobody has checked that for a layer from a registry, so it

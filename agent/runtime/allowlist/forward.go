@@ -210,8 +210,8 @@ func (f *forwarder) fail(w http.ResponseWriter, _ *http.Request, err error) {
 }
 
 // flushingWriter flushes a response after each write, so that streamed data reaches the program at once. It skips the
-// flush after the write that completes the Content-Length, so that net/http can send the last bytes together with the
-// end of the response.
+// flush after the write that completes the Content-Length. net/http can then mark the last bytes as the end of the
+// stream, instead of sending that mark separately.
 type flushingWriter struct {
 	http.ResponseWriter
 	written int64

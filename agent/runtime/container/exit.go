@@ -241,7 +241,9 @@ func (j *exitJudge) interruptionOf(ctx context.Context) string {
 	case err != nil:
 		return engineLost
 	case j.link.report.started == nil:
-		return unreported // The agent's previous process may have ended the program.
+		// This agent process has seen no report of the program's start, so the agent has restarted since. It may have
+		// ended the program before that restart.
+		return unreported
 	case wait.IsClosed(j.ended) && j.end.Err != nil:
 		return engineLost // the engine was restarted, and has ended its containers
 	}

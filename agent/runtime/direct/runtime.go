@@ -321,9 +321,8 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 	return removeContainers(ctx, c, cluster, node)
 }
 
-// removeContainers removes the containers of one node, or of all nodes if node is empty. It first removes the
-// containers that were started without Docker, and then Docker's containers. The order matters, because the first group
-// uses image layers that belong to the second.
+// removeContainers removes the containers of one node, or of all nodes if node is empty. The containers that were
+// started without Docker go first, because they use image layers that Docker's containers keep from being deleted.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
 	direct, errDirect := removeDirect(ctx, c, cluster, node)
 	others, err := docker.RemoveContainers(ctx, c, cluster, node)

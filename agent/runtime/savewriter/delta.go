@@ -66,8 +66,8 @@ func isBelow(path string, dirs map[string]bool) bool {
 }
 
 // addDeletions adds a whiteout (a deletion marker) for each path that is in the old listing but no longer exists. It
-// skips a path whose parent directory was deleted or replaced, because that change already hides the path. Linux might
-// also list the needless whiteout as a file that cannot be opened.
+// skips a path whose parent directory was deleted or replaced, because that change already hides the path. Adding a
+// whiteout there would even do harm: Linux might list it as a file that cannot be opened.
 func (d delta) addDeletions(old, now listing, from Source, replaced map[string]bool) {
 	finder := finder{root: from.Root}
 	defer finder.close()

@@ -176,10 +176,10 @@ func (s *saving) prepare(ctx context.Context, saved []string, q runtime.SaveRequ
 		unchanged := fingerprint != 0 && fingerprint == beforeFreeze
 		// The container need not be frozen again if everything has been copied and no file has changed.
 		//
-		// The exception is when the saved layers may hold unchanged files from the image (Borrows). Such a file is
-		// saved when it is a hard link to a changed file. The new listing may omit the file, so its deletion would not
-		// change the fingerprint. s.compare checks separately whether these files still exist, but that check is
-		// reliable only while the container is frozen.
+		// There is one exception. Earlier saves may have included unchanged files of the image, because they are hard
+		// links to a changed file. A listing covers only changed files, so it may not show that such a file was
+		// deleted. s.compare checks separately whether these files still exist, but that check is reliable only while
+		// the container is frozen.
 		s.captured = work == 0 && unchanged && !s.old.Listing.Borrows
 		mayBeIdle := round == 0 && fingerprint != 0
 		worthCopying := work > smallCopyBytes && work <= previousWork/2
