@@ -191,7 +191,7 @@ func (s *State) whyUnhealthy(evicting bool) (reason string, lacking Resource) {
 		return fmt.Sprintf("the disk with %s has nearly no inodes left: %d are free, and tasks need %d",
 			s.Dir, s.Free.Inodes, needed.Inodes), Inodes
 	case evicting || s.evictionIsRunning():
-		return "the disk with " + s.Dir + " has no space for an image or input files until a task has given way", Bytes
+		return "the disk with " + s.Dir + " ran short of space, and an evicted task has not freed its files yet", Bytes
 	}
 	return "", Bytes
 }

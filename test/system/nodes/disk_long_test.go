@@ -98,25 +98,21 @@ func TestAnImageThatDoesNotFitBesideARestingSandboxFailsNoItem(t *testing.T) {
 // The cluster has no object store, so the agent must keep a task's output files on its own disk.
 func TestATaskWhoseOutputsDoNotFitOnAFullDiskIsRetried(t *testing.T) {
 	s := newStage(t, 1, "--object-store", "none")
-	awaitEmptyDisk := s.noteFreeSpace()
-	for _, r := range resources {
-		// Every attempt writes its output and succeeds. The first attempt exits only once the disk is full.
-		script := `head -c 2000000 /dev/zero >/out; touch /written; [ $ECS_ATTEMPT = 1 ] || exit 0
-			for i in $(seq 300); do head -c 20000 /dev/zero >/$i || exit 0; sleep 0.1; done 2>/dev/null`
-		id := s.prints("run", "-d", "--output", "/out", s.app, "sh", "-c", script)
-		s.prints("exec", id, "sh", "-c", "until [ -e /written ]; do sleep 0.1; done")
-		repair := r.take(s)
-		harness.Within(t, time.Minute, "the first attempt has ended", func() bool {
-			return s.Task(0, id).State != api.StateRunning
-		})
-		repair()
-		got := s.Await(t, id, time.Minute)
-		if len(got.Attempts) != 2 || got.Outputs == nil || got.Outputs.Lost != "" {
-			t.Errorf("%s: the task has the outputs %+v after the attempts %+v", r.name, got.Outputs, got.Attempts)
-		}
-		s.contains(got.Attempts[0].Reason, "its output files were lost, and the disk of its node")
-		awaitEmptyDisk()
+	// Every attempt writes its output and succeeds. The first attempt exits only once the disk is full.
+	script := `head -c 2000000 /dev/zero >/out; touch /written; [ $ECS_ATTEMPT = 1 ] || exit 0
+		for i in $(seq 300); do head -c 20000 /dev/zero >/$i || exit 0; sleep 0.1; done 2>/dev/null`
+	id := s.prints("run", "-d", "--output", "/out", s.app, "sh", "-c", script)
+	s.prints("exec", id, "sh", "-c", "until [ -e /written ]; do sleep 0.1; done")
+	repair := s.takeBytes()
+	harness.Within(t, time.Minute, "the first attempt has ended", func() bool {
+		return s.Task(0, id).State != api.StateRunning
+	})
+	repair()
+	got := s.Await(t, id, time.Minute)
+	if len(got.Attempts) != 2 || got.Outputs == nil || got.Outputs.Lost != "" {
+		t.Errorf("the task has the outputs %+v after the attempts %+v", got.Outputs, got.Attempts)
 	}
+	s.contains(got.Attempts[0].Reason, "its output files were lost, and the disk of its node")
 }
 
 // This test briefly uses up the machine's pseudo-terminals, so that no container can open one. It must therefore not

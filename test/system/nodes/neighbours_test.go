@@ -98,11 +98,13 @@ func (s *stage) takeBytes() (repair func()) {
 //   - More stays free. Items may then run on the sandbox's node and fill its disk, so the test allows retries.
 func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 	s := newStage(t, 2)
-	hog, other := s.team("hog"), s.team("other")
+	other := s.team("other")
 	awaitFreeSpace := s.noteFreeSpace()
 	for _, r := range resources {
 		for _, leave := range scale.Of([]uint64{23}, []uint64{14, 23, 35, 47, 56, 80}) {
 			t.Logf("the sandbox leaves %d thousandths of the %s", leave, r.name)
+			// Each round has a new team. A team that has recently kept others waiting would lose its sandbox at once.
+			hog := s.team(fmt.Sprintf("hog-%s-%d", r.name, leave))
 			box := hog.sandboxOnA1()
 			// The result is ignored, because the agent may kill the script for filling the disk.
 			hog.Ecsctl("exec", box, "sh", "-c", r.fill(s, leave))
@@ -114,7 +116,8 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 					return code != 0
 				})
 				if why := s.node("a1").Unfit; !strings.Contains(why, r.problem) {
-					t.Errorf("a1 is unhealthy because %q, want %q", why, r.problem)
+					t.Errorf("a1 is unhealthy because %q, want %q; the sandbox is %s",
+						why, r.problem, hog.Task(0, box).State)
 				}
 			}
 			other.batch(request, 40)
