@@ -180,7 +180,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 		return nil, errors.Join(append(errs, err)...)
 	}
 	if h.Settled > 0 && r.store {
-		copied, err := r.c.copies()
+		copied, err := r.c.copies(h.Finals[r.c.nodes[0].name])
 		h.Store.Copied = copied
 		errs = append(errs, err, r.withoutAgents(ctx, h))
 	}

@@ -13,6 +13,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -32,19 +33,22 @@ func (r *experiment) awaitCopies(ctx context.Context, h *check.History) {
 	defer cancel()
 	_ = until(within, "every result stored", func() bool {
 		finals := make(map[string][]check.Record)
+		waiting := false
 		for _, n := range r.c.controls() {
-			// While a result waits, its record may still change.
-			if store, err := n.client.ObjectStore(within); err != nil || store.Waiting > 0 {
+			store, err := n.client.ObjectStore(within)
+			if err != nil {
 				return false
 			}
-			var err error
+			// While a result waits, its record may still change. The records are read all the same, because a result
+			// that a fault has damaged waits forever.
+			waiting = waiting || store.Waiting > 0
 			if finals[n.name], _, err = everything(within, n.client); err != nil {
 				return false
 			}
 		}
 		h.Finals = finals
 		behind := slices.ContainsFunc(r.c.controls(), func(n *node) bool { return !reflect.DeepEqual(finals[n.name], finals[r.c.nodes[0].name]) })
-		return !behind && len(check.Uncopied(h)) == 0
+		return !waiting && !behind && len(check.Uncopied(h)) == 0
 	})
 }
 
@@ -118,10 +122,18 @@ func onlyFile(ctx context.Context, c *api.Client, t check.Record) ([]byte, error
 	return io.ReadAll(entries)
 }
 
-var copiedLine = regexp.MustCompile(`(?m)^.*output copied to the object store.*\btask"?[=:]"?(\w+)`)
+var copiedLine = regexp.MustCompile(
+	`(?m)^.*output copied to the object store.*\btask"?[=:]"?(\w+).*\battempt"?[=:](\d+)`)
 
-// copies returns the tasks whose results a leader has copied. Clients see few of them in the seconds before that.
-func (c *cluster) copies() (map[string]bool, error) {
+// copies returns the tasks whose results a leader has copied. Clients see few of them in the seconds before that. The
+// output of an earlier attempt does not count, because it says nothing about the agent of the last attempt.
+func (c *cluster) copies(tasks []check.Record) (map[string]bool, error) {
+	lastAttempt := make(map[string]string)
+	for _, t := range tasks {
+		for _, a := range t.Attempts {
+			lastAttempt[t.ID] = strconv.Itoa(a.Number)
+		}
+	}
 	copied := make(map[string]bool)
 	for _, n := range c.controls() {
 		text, err := os.ReadFile(filepath.Join(n.dir, "daemon.log"))
@@ -129,7 +141,9 @@ func (c *cluster) copies() (map[string]bool, error) {
 			return nil, err
 		}
 		for _, match := range copiedLine.FindAllSubmatch(text, -1) {
-			copied[string(match[1])] = true
+			if id, attempt := string(match[1]), string(match[2]); attempt == lastAttempt[id] {
+				copied[id] = true
+			}
 		}
 	}
 	return copied, nil
