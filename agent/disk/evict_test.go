@@ -58,9 +58,7 @@ func TestThingsGiveWayInTheirOrder(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		copied.Release()
 		time.Sleep(time.Minute)
-		if want := []string{"copy", "partial", "image", "image", "kill hog"}; !slices.Equal(n.events, want) {
-			t.Errorf("got %q, want %q", n.events, want)
-		}
+		n.wantEvents("copy", "partial", "image", "image", "kill hog")
 	})
 }
 
@@ -156,8 +154,8 @@ func TestNobodyIsEndedForFilesThatNoTaskHasWritten(t *testing.T) {
 		n.start(small)
 		time.Sleep(longGrace + time.Minute)
 		want := "the disk with /d is nearly full: 1000MiB are free, and tasks need 1GiB"
-		if small.wasKilled() || n.unhealthy != want {
-			t.Errorf("the program was killed: %t, and the node says %q", small.wasKilled(), n.unhealthy)
+		if small.wasKilled() || n.whyUnhealthy() != want {
+			t.Errorf("the program was killed: %t, and the node says %q", small.wasKilled(), n.whyUnhealthy())
 		}
 		for _, free := range []int64{1500, 1600} {
 			n.with(func() { n.empty = free + small.written })

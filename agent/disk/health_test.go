@@ -21,7 +21,7 @@ func TestAShortageOfASeparateDataDiskIsRemembered(t *testing.T) {
 		began := time.Now()
 		time.Sleep(2 * time.Second)
 		if !n.WasShortSince(n.t.Context(), began) {
-			t.Errorf("the shortage is forgotten, although the node says: %s", n.unhealthy)
+			t.Errorf("the shortage is forgotten, although the node says: %s", n.whyUnhealthy())
 		}
 	})
 }
@@ -42,8 +42,8 @@ func TestTheNodeNamesTheCauseThatLasts(t *testing.T) {
 		freeInodes.Store(10)
 		n.with(func() { n.empty = 50_000 })
 		time.Sleep(2 * time.Second)
-		if !strings.Contains(n.unhealthy, "inodes") {
-			t.Errorf("50,000 MiB and 10 inodes are free, and the node says: %s", n.unhealthy)
+		if !strings.Contains(n.whyUnhealthy(), "inodes") {
+			t.Errorf("50,000 MiB and 10 inodes are free, and the node says: %s", n.whyUnhealthy())
 		}
 	})
 }

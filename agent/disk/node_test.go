@@ -122,10 +122,12 @@ func (n *testNode) explain(p *program, f Failure) (Cause, Resource) {
 	return n.Explain(n.t.Context(), p.id(), f)
 }
 
-func (n *testNode) isHealthy() (healthy bool) {
-	n.with(func() { healthy = n.unhealthy == "" })
-	return healthy
+func (n *testNode) whyUnhealthy() (reason string) {
+	n.with(func() { reason = n.unhealthy })
+	return reason
 }
+
+func (n *testNode) isHealthy() bool { return n.whyUnhealthy() == "" }
 
 func (n *testNode) measure(string) (Sample, bool) {
 	n.mu.Lock()
