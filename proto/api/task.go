@@ -19,6 +19,9 @@ type TaskRequest struct {
 	Secrets    []string `json:"secrets,omitempty"`    // NAME or VARIABLE=NAME of stored secrets; see Client.SetSecret
 	Workdir    string   `json:"workdir,omitempty"`
 	User       string   `json:"user,omitempty"`
+	// Identity has an entry NAME=AUDIENCE for each OpenID Connect token that the task gets in IdentityDir. The entries
+	// IdentityGoogle and IdentityAWS need no audience.
+	Identity []string `json:"identity,omitempty"`
 
 	Stdin     *Content      `json:"stdin,omitempty"`      // the program's whole standard input
 	OpenStdin bool          `json:"open_stdin,omitempty"` // keep stdin open for Attach
@@ -201,14 +204,17 @@ type RegistryAuth struct {
 
 // Spec is a task as accepted, with all defaults filled in and without secrets.
 type Spec struct {
-	Image           string            `json:"image"`
-	Pull            string            `json:"pull,omitempty"` // always or never; absent for missing
-	Command         []string          `json:"command,omitempty"`
-	Entrypoint      []string          `json:"entrypoint,omitzero"`
-	Env             []string          `json:"env,omitempty"`
-	SecretEnv       []string          `json:"secret_env,omitempty"` // names only
-	Secrets         []string          `json:"secrets,omitempty"`
-	HeaderHosts     []string          `json:"header_hosts,omitempty"` // the hosts for whose requests the task was given secrets
+	Image       string   `json:"image"`
+	Pull        string   `json:"pull,omitempty"` // always or never; absent for missing
+	Command     []string `json:"command,omitempty"`
+	Entrypoint  []string `json:"entrypoint,omitzero"`
+	Env         []string `json:"env,omitempty"`
+	SecretEnv   []string `json:"secret_env,omitempty"` // names only
+	Secrets     []string `json:"secrets,omitempty"`
+	HeaderHosts []string `json:"header_hosts,omitempty"` // the hosts for whose requests the task was given secrets
+	Identity    []string `json:"identity,omitempty"`     // NAME=AUDIENCE
+	// HeaderIdentity lists, as NAME=AUDIENCE, the tokens that only added headers carry. E2B's option iam asks for them.
+	HeaderIdentity  []string          `json:"header_identity,omitempty"`
 	Workdir         string            `json:"workdir,omitempty"`
 	User            string            `json:"user,omitempty"`
 	StdinBytes      int64             `json:"stdin_bytes,omitempty"`
