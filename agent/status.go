@@ -91,6 +91,7 @@ func (a *Agent) describe() *task.Node {
 	engine, now := a.health.Engine(), a.health.State()
 	attributes := map[string]string{}
 	maps.Copy(attributes, a.cfg.Attributes)
+	attributes[task.AttributeIdentity] = "true"
 	if engine.Egress {
 		attributes[task.AttributeEgress] = "true"
 	} else if engine.EgressWhy != "" {

@@ -279,6 +279,15 @@ func (s *supervisor) SetHosts(id task.AttemptID, version uint64, allowed []strin
 	})
 }
 
+// SetIdentity replaces an attempt's identity tokens. It implements session.Attempts.
+func (s *supervisor) SetIdentity(id task.AttemptID, files task.IdentityFiles) error {
+	return s.do(func() {
+		if m := s.attempts[id]; m != nil {
+			m.Identity().Set(files)
+		}
+	})
+}
+
 // Answered handles the leader's acknowledgement of an attempt's status report. final means that the report was about
 // the attempt's end. stale means that the leader no longer needs the attempt. Answered implements session.Attempts.
 func (s *supervisor) Answered(id task.AttemptID, final, stale bool) error {

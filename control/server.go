@@ -24,6 +24,7 @@ import (
 	"ecs/control/cluster/settings"
 	"ecs/control/cluster/upgrade"
 	"ecs/control/dispatch"
+	"ecs/control/identity"
 	"ecs/control/intake"
 	"ecs/control/limit"
 	"ecs/control/observe/history"
@@ -94,6 +95,7 @@ type Server struct {
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
 	keyUse    *auth.UseRecorder
+	issuer    *identity.Issuer
 	authority *ca.Authority
 	enforcer  *ca.Enforcer
 
@@ -126,10 +128,11 @@ func New(cfg Config) (*Server, error) {
 	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log, batch.Keeping{Store: s.objects, Problem: s.monitor.Problem,
 		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
 	failures := place.NewFailures()
+	s.issuer = identity.NewIssuer(cfg.Seal, func() identity.Settings { return s.settings.Current().Identity })
 	s.sessions = dispatch.New(dispatch.Config{
 		Log: s.replica, Snapshot: s.store.Snapshot, Batches: s.batches, LeaderAddr: s.directory.Leader,
 		Election: s.replica, Failures: failures, Peer: cfg.Peer, OpenSecrets: s.openSecrets, Seal: cfg.Seal,
-		Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics,
+		Issuer: s.issuer, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics,
 	})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, failures, cfg.Log, cfg.Metrics)
@@ -201,7 +204,7 @@ func (s *Server) createAPI() {
 		Agents: s.relay, Images: s.scheduler, Memory: memory, Schedules: s.schedules,
 		Files: s.files, StoredImages: s.images, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner, Backups: s.backups,
 		Cluster: s.Health, Roster: s.Roster, Keys: s.Keys, Authority: s.authority, Upgrader: s.upgrader, Settings: s.settings,
-		Rotate: s.Rotator.Rotate, KeyUsed: s.keyUse.Used, Version: cfg.Version,
+		Rotate: s.Rotator.Rotate, KeyUsed: s.keyUse.Used, Issuer: s.issuer, Version: cfg.Version,
 		History: s.history, Logs: relay.NewLogs(cfg.ID, cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Log: cfg.Log, Audit: cfg.Audit, Stats: cfg.Metrics, Metrics: cfg.MetricsHandler,
 	}

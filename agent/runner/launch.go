@@ -46,6 +46,7 @@ type launcher struct {
 	log              *slog.Logger
 	life             *lifetime
 	hosts            *HostKeeper
+	identity         *IdentityKeeper
 	container        *container
 	record           *recorder
 	times            *timeline
@@ -168,7 +169,7 @@ func (l *launcher) request() runtime.StartRequest {
 	// The journal gets the latest allowlist too. Otherwise a restarted agent would go back to an older one.
 	l.record.base.Spec = l.Spec
 	return runtime.StartRequest{AttemptID: l.ID, CID: l.CID, Owner: l.Owner, Spec: l.Spec, SecretEnv: l.Secrets.Env, Headers: headers, Image: l.image,
-		Tar: l.tar.Path, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
+		Identity: l.identity.give(), Tar: l.tar.Path, Output: l.sink, Deadline: l.life.deadline, CheckStart: l.checkStart}
 }
 
 // create makes a new container for the attempt.

@@ -55,7 +55,9 @@ type Assignment struct {
 	Secrets task.Secrets
 	// Headers holds the secret headers that the agent adds to the task's HTTPS requests. It is nil unless the task has
 	// a certificate authority (Spec.Authority), which the agent needs to intercept those requests.
-	Headers    *task.Headers
+	Headers *task.Headers
+	// Identity holds the files with the attempt's first identity tokens.
+	Identity   task.IdentityFiles
 	CID, Owner string
 	Trace      string // Trace is the task's trace context in the W3C traceparent format, or empty.
 	Store      upload.Place
@@ -138,6 +140,7 @@ type Runner struct {
 	log       *slog.Logger
 	life      *lifetime
 	hosts     *HostKeeper
+	identity  *IdentityKeeper
 	use       use.Meter
 	arrival   *files.Arrival // arrival receives the task's input files. It is nil if no upload of files is expected.
 	// adopted is the journal record of an attempt that was taken over after an agent restart. It is nil for a new
@@ -176,6 +179,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	}
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, lastStart: &f.lastStart, adoptions: &f.adoptions, remover: f.remover, log: log,
 		downloads: &f.downloads, life: newLifetime(ctx, a.ID, f.cfg.Lease), hosts: newHostKeeper(&a.Spec, a.Headers), settled: make(chan struct{})}
+	r.identity = newIdentityKeeper(&a.Spec, a.Identity)
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		// Write the program's stdout and stderr to disk before the container ends. Output that is not on disk yet
 		// survives an agent restart only inside the container. Skip this for an abandoned attempt, which reports no
@@ -210,10 +214,12 @@ func (r *Runner) Run(onEnded func(result *task.Result, spooled bool)) (leftover 
 	r.resumeBackground = func() { calm(); started() }
 	defer r.resumeBackground()
 	endHosts := r.hosts.keep(r.life.agent, r.log)
+	endIdentity := r.identity.keep(r.life.agent, r.log)
 	began := time.Now()
 	exit, err := r.execute()
 	result, spooled, repeatable := r.conclude(began, exit, err)
 	endHosts()
+	endIdentity()
 	if r.upload != nil {
 		r.upload.Close()
 	}
@@ -286,7 +292,8 @@ func (r *Runner) execute() (runtime.Exit, error) {
 
 func (r *Runner) launch(stall *stallWatch, reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, hosts: r.hosts, container: &r.container, record: &r.record,
-		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.output.sink(),
+		identity: r.identity,
+		times:    &r.times, starts: r.starts, arrival: r.arrival, sink: r.output.sink(),
 		resumeBackground: r.resumeBackground, reserveMemory: reserveMemory,
 		stall: stall, held: &r.image, downloads: r.downloads}
 	defer l.dropFiles()
@@ -306,6 +313,7 @@ func (r *Runner) programRuns() {
 	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
 	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, r.assigned.Owner, &r.assigned.Spec, r.log))
 	r.hosts.started(r.container.handle)
+	r.identity.started(r.container.handle)
 	r.use.Touch()
 	r.live.Store(new(r.container.handle))
 }
@@ -330,6 +338,9 @@ func (r *Runner) Image() runtime.Image { return *cmp.Or(r.image.Load(), &runtime
 
 // Hosts returns the HostKeeper that holds the attempt's host allowlist.
 func (r *Runner) Hosts() *HostKeeper { return r.hosts }
+
+// Identity returns the IdentityKeeper that holds the attempt's identity tokens.
+func (r *Runner) Identity() *IdentityKeeper { return r.identity }
 
 // Guarded returns the attempt's entry in the pressure.Guard, which kills processes when the node is about to run out of
 // a resource such as memory. It returns nil if the Guard does not watch the attempt.

@@ -123,8 +123,10 @@ type StartRequest struct {
 	// Headers holds the headers that the agent adds to the task's HTTP requests. It is set only if the task has a
 	// certificate authority (Spec.Authority), which the agent needs to intercept HTTPS requests.
 	Headers *task.Headers
-	Image   Image
-	Output  Sink
+	// Identity holds the files that the container gets in /.ecs/identity. It may be empty.
+	Identity task.IdentityFiles
+	Image    Image
+	Output   Sink
 	// Tar is the path of a tar archive, or empty. Start unpacks the archive in the container before it starts the
 	// program. The caller removes the archive once Start has returned.
 	Tar string

@@ -73,6 +73,8 @@ type Attempts interface {
 	// not nil, it also replaces the HTTP headers that the agent adds to the attempt's requests. SetHosts does not wait
 	// for the changes to take effect.
 	SetHosts(id task.AttemptID, version uint64, allowed []string, headers *task.Headers) error
+	// SetIdentity replaces an attempt's identity tokens. It does not wait until the container has them.
+	SetIdentity(id task.AttemptID, files task.IdentityFiles) error
 	// Answered handles the leader's acknowledgement of an attempt's status report. The parameter final is true if the
 	// report was about the attempt's end. The parameter stale is true if the leader no longer needs the attempt.
 	Answered(id task.AttemptID, final, stale bool) error

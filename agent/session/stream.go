@@ -250,6 +250,8 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 	case *ecsv1.ControlMessage_Hosts:
 		h := kind.Hosts
 		return false, l.cfg.Attempts.SetHosts(wire.ToAttemptID(h.GetToken()), h.GetVersion(), h.GetAllowHosts(), wire.ToHeaders(h.GetHeaders()))
+	case *ecsv1.ControlMessage_Identity:
+		return false, l.cfg.Attempts.SetIdentity(wire.ToAttemptID(kind.Identity.GetToken()), kind.Identity.GetFiles())
 	case *ecsv1.ControlMessage_Take:
 		l.cfg.Receiver.Start(kind.Take)
 	case *ecsv1.ControlMessage_CallOff:
@@ -270,6 +272,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	o := runner.Assignment{ID: wire.ToAttemptID(a.GetToken()), Spec: wire.ToSpec(a.GetSpec()), CID: a.GetCid(), Owner: a.GetOwner(), Trace: a.GetTrace(),
 		Store: upload.Place{URL: a.GetObjectStore(), Folder: a.GetObjectFolder()}, ImageKey: task.ImageKey(a.GetImageKey()), Headers: wire.ToHeaders(a.GetHeaders())}
+	o.Identity = a.GetIdentityFiles()
 	if secrets := wire.ToSecrets(a.GetSecrets()); secrets != nil {
 		o.Secrets = *secrets
 	}

@@ -26,6 +26,7 @@ import (
 	"ecs/control/api/e2b/lifecycle"
 	e2bsecrets "ecs/control/api/e2b/secrets"
 	"ecs/control/api/e2b/templates"
+	identityroutes "ecs/control/api/identity"
 	"ecs/control/api/images"
 	"ecs/control/api/join"
 	"ecs/control/api/keys"
@@ -46,6 +47,7 @@ import (
 	"ecs/control/api/webhooks"
 	"ecs/control/auth"
 	"ecs/control/batch/schedule"
+	"ecs/control/identity"
 	"ecs/control/intake"
 	"ecs/control/limit"
 	"ecs/control/observe/history"
@@ -95,6 +97,7 @@ type Services struct {
 	Keys      keys.Backend
 	KeyUsed   func(key string) // is called for each admitted request, and must not block
 	Authority join.Authority
+	Issuer    *identity.Issuer
 	Upgrader  cluster.Upgrader
 	Settings  cluster.Settings
 	Rotate    func(ctx context.Context, by string) error
@@ -146,6 +149,7 @@ func New(s Services, callers auth.Authenticator) *Handler {
 		&images.Stored{Env: env, Images: s.StoredImages},
 		&images.Logins{Env: env, Seal: s.Admission.Sealer.Seal},
 		&secrets.Resource{Env: env},
+		&identityroutes.Resource{Env: env, Issuer: s.Issuer},
 		&store.Resource{Env: env, Store: s.Admission.Objects, Monitor: s.Monitor, Copier: s.Copier, Cleaner: s.Cleaner},
 		&cluster.Resource{Env: env, Cluster: s.Cluster, Upgrader: s.Upgrader, Settings: s.Settings, Metrics: s.Metrics, Rotate: s.Rotate, Backups: s.Backups},
 		&keys.Resource{Env: env, Keys: s.Keys},

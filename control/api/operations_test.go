@@ -205,12 +205,19 @@ func imageCallsOf(w *apitest.World) map[string]func() int {
 		}
 	}
 	return map[string]func() int{
-		"POST /v2/images/plan":                call(http.MethodPost, "/v2/images/plan", `{"name":"app"}`),
-		"PUT /v2/images/layers/{digest}":      call(http.MethodPut, "/v2/images/layers/"+layer.Digest, string(layer.Gzip)),
-		"DELETE /v2/images/layers":            call(http.MethodDelete, "/v2/images/layers", ""),
-		"PUT /v2/images/stored":               call(http.MethodPut, "/v2/images/stored?name=app", string(layers.Config(layer))),
-		"GET /v2/images/stored":               call(http.MethodGet, "/v2/images/stored", ""),
-		"DELETE /v2/images/stored":            call(http.MethodDelete, "/v2/images/stored?name=app", ""),
+		"POST /v2/images/plan":                  call(http.MethodPost, "/v2/images/plan", `{"name":"app"}`),
+		"PUT /v2/images/layers/{digest}":        call(http.MethodPut, "/v2/images/layers/"+layer.Digest, string(layer.Gzip)),
+		"DELETE /v2/images/layers":              call(http.MethodDelete, "/v2/images/layers", ""),
+		"PUT /v2/images/stored":                 call(http.MethodPut, "/v2/images/stored?name=app", string(layers.Config(layer))),
+		"GET /v2/images/stored":                 call(http.MethodGet, "/v2/images/stored", ""),
+		"DELETE /v2/images/stored":              call(http.MethodDelete, "/v2/images/stored?name=app", ""),
+		"GET /.well-known/openid-configuration": call(http.MethodGet, api.DiscoveryPath, ""),
+		"GET /.well-known/jwks.json":            call(http.MethodGet, api.JWKSPath, ""),
+		"GET /v2/identity":                      call(http.MethodGet, "/v2/identity", ""),
+		"POST /v2/identity/rotate": func() int {
+			as := []string{"Authorization", apitest.Basic(apitest.Root, "r-secret")}
+			return w.Do(http.MethodPost, "/v2/identity/rotate", `{"step":"begin"}`, as...).Status
+		},
 		"GET /v2/secrets":                     call(http.MethodGet, "/v2/secrets", ""),
 		"PUT /v2/secrets/{name}":              call(http.MethodPut, "/v2/secrets/B", `{"value":"v"}`),
 		"DELETE /v2/secrets/{name}":           call(http.MethodDelete, "/v2/secrets/A", ""),

@@ -55,6 +55,8 @@ func allowedCallers() map[string]string {
 
 		"POST /v2/images/plan": runners, "PUT /v2/images/layers/:digest": runners, "DELETE /v2/images/layers": runners, "POST /v2/tasks/:id/commit": runners,
 		"PUT /v2/images/stored": runners, "GET /v2/images/stored": runners, "DELETE /v2/images/stored": runners,
+		"GET /.well-known/openid-configuration": anybody, "GET /.well-known/jwks.json": anybody,
+		"GET /v2/identity": readers, "POST /v2/identity/rotate": adminsOnly,
 		"GET /v2/secrets": runners, "PUT /v2/secrets/:name": runners, "DELETE /v2/secrets/:name": runners,
 		"GET /v2/images/logins": runners, "PUT /v2/images/logins/:registry": runners, "DELETE /v2/images/logins/:registry": runners,
 

@@ -64,6 +64,8 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("the quota " + access.FieldHosts)
 	} else if logVersion < state.LogVersionIsolation && key.Ceilings.NeedsGVisor() {
 		return state.ErrLogVersionPending("the quota " + access.FieldIsolation)
+	} else if logVersion < state.LogVersionIdentity && key.Ceilings.Audiences != nil {
+		return state.ErrLogVersionPending("the quota " + access.FieldAudiences)
 	}
 	if k.cfg.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
 		if key.Role == access.Read {
@@ -107,6 +109,8 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 		return state.ErrLogVersionPending("the quota " + access.FieldHosts)
 	} else if logVersion < state.LogVersionIsolation && slices.Contains(fields, access.FieldIsolation) {
 		return state.ErrLogVersionPending("the quota " + access.FieldIsolation)
+	} else if logVersion < state.LogVersionIdentity && slices.Contains(fields, access.FieldAudiences) {
+		return state.ErrLogVersionPending("the quota " + access.FieldAudiences)
 	}
 	if slices.Contains(fields, access.FieldExpiry) && k.cfg.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
 		return state.ErrLogVersionPending("a key that expires")

@@ -112,6 +112,7 @@ func keyFields(o *strictjson.Fields) KeyRequest {
 		Disk:     o.Size(access.FieldDisk, 0, maxMemory),
 		Networks: names(o, access.FieldNetworks), Hosts: hostsCeiling(o), Registries: names(o, access.FieldRegistries),
 		Isolation: strictjson.Choice(o, access.FieldIsolation, api.IsolationGVisor),
+		Audiences: audiencesCeiling(o),
 	}
 	c := &k.Ceilings
 	if c.Memory > 0 && c.Memory < task.MinMemory {
@@ -162,7 +163,7 @@ func renderCeilings(c *access.Ceilings) *api.Ceilings {
 	return &api.Ceilings{MaxRunning: c.Running, MaxCPU: api.CPU(c.MilliCPU), MaxMemory: api.Size(c.Memory), MaxRun: api.Duration(c.Run),
 		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), MaxDisk: api.Size(c.Disk),
 		Networks: c.Networks, Hosts: c.Hosts, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight,
-		Isolation: c.Isolation}
+		Isolation: c.Isolation, Audiences: c.Audiences}
 }
 
 // keyLimit reads one limit of a key. Absent means the default, 0 means no limit.

@@ -101,6 +101,7 @@ func renderSpec(s *task.Spec) api.Spec {
 	return api.Spec{
 		Image: s.Image, Pull: string(s.Pull), Command: s.Command, Entrypoint: s.Entrypoint, Env: s.Env, SecretEnv: s.SecretEnvNames,
 		Secrets: texts(s.StoredSecrets), HeaderHosts: s.HeaderHosts(),
+		Identity: renderIdentities(s, false), HeaderIdentity: renderIdentities(s, true),
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd, AllowSetuid: s.AllowSetuid,
 		Network: string(s.Network), AllowHosts: s.AllowHosts, Isolation: string(s.Isolation), StopSignal: s.StopSignal,
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
@@ -145,6 +146,7 @@ func parseProgram(o *strictjson.Fields, r *Request) {
 	s.Env = variables(o, "env")
 	r.Secrets.Env = variables(o, "secret_env")
 	s.StoredSecrets = secretUses(o)
+	s.Identities = identities(o)
 	checkArguments(o.Faults, o.At("command"), s.Command)
 	checkArguments(o.Faults, o.At("entrypoint"), s.Entrypoint)
 	checkEnv(o.Faults, o.At("env"), s.Env)

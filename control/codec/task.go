@@ -30,7 +30,7 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 	}
 	v.KeyName = KeyName(sn, cmp.Or(t.SubmittedBy, t.Owner))
 	v.ImageDigest = t.Spec.Stored.Digest
-	v.Warning = hint.ForProxy(&t.Spec)
+	v.Warning = strings.Join(hint.Warnings(&t.Spec), "; also, ")
 	renderPause(&v, t)
 	if t.State != task.Finished {
 		v.Stopping = string(t.StopAs)

@@ -37,11 +37,16 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	if secrets != nil && t.Spec.Stored.Saved {                      // the saved files have replaced its first image and its input
 		secrets = &task.Secrets{Env: secrets.Env}
 	}
-	if secrets, err = s.withStored(sn, &sent, secrets, a); err != nil {
+	tokens, err := s.withTokens(sn, t, a)
+	if err == nil {
+		secrets, err = s.withStored(sn, &sent, secrets, tokens, a)
+	}
+	if err != nil {
 		return nil, &task.Result{Outcome: task.StartFailed, Blame: task.BlameTask, Reason: err.Error()}
 	}
 	// These variables are not in the task's record, so neither a fork nor a committed image inherits them.
 	variables = append(variables, "ECS_TASK_ID="+string(t.ID), "ECS_ATTEMPT="+strconv.Itoa(attempt.Attempt))
+	variables = append(variables, s.cfg.Issuer.Variables(t)...)
 	sent.Spec.Env = withVariables(t.Spec.Env, secrets, variables)
 	if secrets != nil {
 		sent.Spec.ShowInput(secrets)
@@ -104,8 +109,8 @@ func (s *session) secretsOf(sn *state.Snapshot, t *task.Task) (shared *task.Secr
 	return shared, err
 }
 
-// sync sends every assignment, list of hosts and stop that the agent does not know yet. stopped has the
-// stops that were sent, with their grace, which can be shortened. It returns the attempts
+// sync sends every assignment, identity token, list of hosts and stop that the agent does not know yet. stopped has
+// the stops that were sent, with their grace, which can be shortened. It returns the attempts
 // that it can't send, with the results that they must end with.
 func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Duration) (failed map[task.AttemptID]task.Result, err error) {
 	failed, present := make(map[task.AttemptID]task.Result), make(map[task.AttemptID]bool)
@@ -135,10 +140,14 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			if err := s.stream.Send(s.message(assignment)); err != nil {
 				return nil, err
 			}
-			s.sent[attempt], s.hostsSent[attempt] = true, hostsOf(sn, t)
+			s.sent[attempt], s.hostsSent[attempt] = true, hostsOf(sn, t, s.tokens.byAttempt[attempt])
 			s.assignmentSent(attempt, &t.Spec)
 		}
-		if err := s.syncHosts(sn, t, attempt); err != nil {
+		tokens, err := s.syncTokens(sn, t, attempt)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.syncHosts(sn, t, attempt, tokens); err != nil {
 			return nil, err
 		}
 		if grace, sent := stopped[attempt]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
@@ -161,6 +170,7 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
 	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
 	maps.DeleteFunc(s.hostsSent, func(attempt task.AttemptID, _ sentHosts) bool { return !present[attempt] })
+	s.tokens.keepOnly(present)
 	return failed, nil
 }
 

@@ -24,6 +24,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/control/identity"
 	"ecs/control/inventory"
 	"ecs/control/state"
 	"ecs/control/store/objects"
@@ -65,6 +66,8 @@ type Config struct {
 	OpenSecrets func(id task.ID, sealed []byte) (task.Secrets, error)
 	// Seal decrypts the secrets and the logins that owners have stored.
 	Seal secrets.Box
+	// Issuer signs the identity tokens of tasks.
+	Issuer *identity.Issuer
 	// Objects is the object store to which agents upload results, or nil.
 	Objects *objects.Store
 	// Now is a monotonic clock that also counts suspended time.

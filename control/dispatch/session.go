@@ -42,6 +42,7 @@ type session struct {
 	sent       map[task.AttemptID]bool      // attempts that the agent has; used only by write
 	supplied   map[task.AttemptID]bool      // the attempts that wait for files; only sync uses it
 	hostsSent  map[task.AttemptID]sentHosts // used only by write
+	tokens     attemptTokens                // used only by write
 
 	// guarded by leadership.mu
 	warm          map[uint64]int // warm containers by the hash of their shape; immutable
@@ -74,6 +75,7 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(),
 		hostsSent: make(map[task.AttemptID]sentHosts), supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
+	s.tokens = attemptTokens{issuer: t.cfg.Issuer, byAttempt: make(map[task.AttemptID]*issued)}
 	welcome, err := s.open(ctx, hello)
 	if err != nil || welcome == nil {
 		return err
@@ -204,6 +206,7 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 			g.Go(func() error { return s.fail(ctx, attempt, result) })
 		}
 		secretsChanged := s.secretsChanged(sn)
+		tokens := s.tokens.watch(sn)
 	answers:
 		for {
 			select {
@@ -222,6 +225,12 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 			case <-changed:
 				break answers
 			case <-secretsChanged:
+				break answers
+			case <-tokens.settings:
+				break answers
+			case <-tokens.quotas:
+				break answers
+			case <-tokens.due:
 				break answers
 			case <-ctx.Done():
 				return context.Cause(ctx)

@@ -247,6 +247,9 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 			t.Spec.MaxOutputs = 0 // reapply the default: the old value may have been a default that has since been lowered
 		}
 	}
+	if err := policy.Identity.Admit(t, s.Secrets.Env); err != nil {
+		return err
+	}
 	if err := secrets.Admit(a.Sealer, sn.Secrets(), t, s.Secrets.Env, s.HeaderRules); err != nil {
 		return err
 	}

@@ -220,6 +220,12 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 		}
 		return fault("/resources/memory", "isolation", quota+", which needs at least %s of memory, not %s",
 			who, api.Size(task.MinGVisorMemory), api.Size(s.Resources.Memory))
+	case access.FieldAudiences:
+		if len(c.Audiences) == 0 {
+			return fault("/identity", "audiences", "the tasks of %s may not get identity tokens", who)
+		}
+		return fault("/identity", "audiences", "the tasks of %s may not get an identity token for %s, %s",
+			who, state.ForbiddenAudience(c, s), hostsText(c.Audiences))
 	case access.FieldResult:
 		most, flag := c.LargestResult(), "max-result"
 		if most != c.Result {

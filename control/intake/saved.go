@@ -49,7 +49,7 @@ func (a *Admission) PermitAgain(t *task.Task) error {
 		switch f.Pointer {
 		case "/allow_hosts":
 			faults[i].Detail += fmt.Sprintf("; `ecsctl network %s --allow-host HOST` or `--close` narrows the allowlist of this sandbox, even while it is paused", t.ID)
-		case "/network":
+		case "/network", "/identity":
 			faults[i].Detail += fmt.Sprintf("; `ecsctl commit %s NAME` saves the files of this sandbox as an image for a new one", t.ID)
 		}
 	}

@@ -41,6 +41,7 @@ func (s *Store) Recovered(index uint64, recovery string) *Snapshot {
 	c.recovery, c.recoveredAt = recovery, index
 	c.access.tokens.Clear()
 	c.pools = nil
+	c.recoverSigningKeys()
 	c.seekSandboxes()
 	for n := range before.Nodes() {
 		c.ordinal = (c.ordinal + 1) % MaxCommands

@@ -19,7 +19,7 @@ func keyCause(id string) string { return "key " + id }
 
 // awaitBackup records a change that a restore should not lose.
 func (c *change) awaitBackup(cause string) {
-	if c.inUse.logVersion < LogVersionKeyLifetimes || !c.makesBackups() {
+	if c.inUse.logVersion < LogVersionKeyLifetimes || !makesBackups(c.settings, c.backups.Backups) {
 		return
 	}
 	pending := make(map[string]uint64)
@@ -34,13 +34,16 @@ func (c *change) noteBackedUp(index uint64) {
 	maps.DeleteFunc(c.backups.Pending, func(_ string, changed uint64) bool { return changed <= index })
 }
 
+// MakesBackups reports whether the cluster writes backups into its object store, and has begun to.
+func (sn *Snapshot) MakesBackups() bool { return makesBackups(sn.settings, sn.backups) }
+
 // makesBackups reports whether a backup will remove what awaitBackup records. The first backup of a cluster is due in
 // any case, so the changes before it need no record.
-func (c *change) makesBackups() bool {
+func makesBackups(settings *Settings, backups Backups) bool {
 	const keySetting = "backup_key"
-	hasKey := c.settings.Set[keySetting].Value != ""
-	for _, local := range c.settings.Local { // the order does not matter
+	hasKey := settings.Set[keySetting].Value != ""
+	for _, local := range settings.Local { // the order does not matter
 		hasKey = hasKey || local.Values[keySetting] != ""
 	}
-	return hasKey && slices.ContainsFunc(c.backups.All, func(b Backup) bool { return b.Kind == BackupInStore })
+	return hasKey && slices.ContainsFunc(backups.All, func(b Backup) bool { return b.Kind == BackupInStore })
 }

@@ -44,6 +44,7 @@ type change struct {
 	storeNotes  NoteStore
 	settings    *Settings
 	pools       task.Pools
+	signingKeys *SigningKeys
 	lastQueued  uint64
 	recent      *ownerChange
 	deliveries  deliveries
@@ -75,6 +76,7 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		storeNotes:  before.storeNotes,
 		settings:    before.settings,
 		pools:       before.pools,
+		signingKeys: before.signingKeys,
 		lastQueued:  before.queues.lastQueued,
 		recent:      before.queues.recent,
 		deliveries:  before.deliveries,
@@ -107,6 +109,7 @@ func (c *change) commit() (*Snapshot, func()) {
 		storeNotes:  c.storeNotes,
 		settings:    c.settings,
 		pools:       c.pools,
+		signingKeys: c.signingKeys,
 
 		justFinished: c.justFinished,
 		departed:     c.departed,
@@ -128,7 +131,8 @@ func (c *change) commit() (*Snapshot, func()) {
 	wakeUnsupplied := sn.unsuppliedChanged.follow(c.before.unsuppliedChanged, sn.unsupplied != c.before.unsupplied)
 	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes || !identical(sn.pools, c.before.pools))
 	wakeDeliveries := sn.deliveriesChanged.follow(c.before.deliveriesChanged, sn.deliveries != c.before.deliveries)
-	wakeSettings := sn.settingsChanged.follow(c.before.settingsChanged, sn.settings != c.before.settings || sn.inUse != c.before.inUse)
+	sameSettings := sn.settings == c.before.settings && sn.inUse == c.before.inUse && sn.signingKeys == c.before.signingKeys
+	wakeSettings := sn.settingsChanged.follow(c.before.settingsChanged, !sameSettings)
 	wakeSecrets := sn.secrets.changed.follow(c.before.secrets.changed, sn.secrets.byName != c.before.secrets.byName)
 	return sn, func() {
 		wakeSecrets()

@@ -22,6 +22,7 @@ func (s *Store) Copied(cluster string, now time.Time, unset ...string) *Snapshot
 	UseLogVersion{LogVersion: LogVersionCopies, Version: version.String()}.apply(c)
 	c.now, c.logVersion = now, c.inUse.logVersion
 	c.gossip.clear()
+	c.signingKeys = nil
 	c.settings = &Settings{Set: c.settings.Set}
 	// On a machine of the original, the copy would write to the same audit log.
 	ChangeSettings{Unset: append([]string{"audit_log"}, unset...)}.apply(c)

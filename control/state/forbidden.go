@@ -35,6 +35,7 @@ func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	forbid(access.FieldCapabilities, ForbiddenCapability(c, s) != "")
 	suitsGVisor := s.Isolation == task.IsolationGVisor && s.Resources.Memory >= task.MinGVisorMemory
 	forbid(access.FieldIsolation, c.NeedsGVisor() && !suitsGVisor)
+	forbid(access.FieldAudiences, ForbiddenAudience(c, s) != "")
 	return ceilings
 }
 
@@ -49,6 +50,22 @@ func ForbiddenHost(c *access.Ceilings, hosts []string) string {
 		return ""
 	}
 	return hostlist.FirstUncovered(c.Hosts, hosts)
+}
+
+// ForbiddenAudience returns the first audience of a task's identities that the ceilings forbid, or "". c may be nil.
+func ForbiddenAudience(c *access.Ceilings, s *task.Spec) string {
+	for _, id := range s.Identities {
+		if !c.AllowsAudience(id.Audience) {
+			return id.Audience
+		}
+	}
+	return ""
+}
+
+// PermittedIdentities returns those identities of a task whose audiences the ceilings allow. c may be nil.
+func PermittedIdentities(c *access.Ceilings, s *task.Spec) []task.Identity {
+	isForbidden := func(id task.Identity) bool { return !c.AllowsAudience(id.Audience) }
+	return slices.DeleteFunc(slices.Clone(s.Identities), isForbidden)
 }
 
 // LongestRun returns the longest run limit that a ceiling allows a task with the grace period of

@@ -146,6 +146,9 @@ const LogVersionIsolation = 10
 // LogVersionPools is the first log version with SetPools.
 const LogVersionPools = 10
 
+// LogVersionIdentity is the first log version with RotateSigningKey and with a ceiling on audiences.
+const LogVersionIdentity = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

@@ -86,6 +86,7 @@ func (sn *Snapshot) WriteWithHistory(w io.Writer, history []*ecsv1.OwnerHistory)
 		Schedules:     uint64(sn.schedules.byName.Len()),
 		Histories:     uint64(len(history)),
 		Pools:         wire.FromPools(sn.pools),
+		SigningKeys:   fromSigningKeys(sn.signingKeys),
 	}
 	sn.settings.writeTo(header)
 	if notes := sn.storeNotes; notes != (NoteStore{}) {
@@ -214,6 +215,7 @@ func (c *change) read(r *bufio.Reader) error {
 	c.recoveredAt, c.copyOf, c.settings = header.GetRecoveredAt(), header.GetCopyOf(), settingsOf(header)
 	c.storeNotes = NoteStore{Prepared: header.GetStoreNotes().GetPrepared(), Swept: header.GetStoreNotes().GetSwept()}
 	c.pools = wire.ToPools(header.GetPools())
+	c.signingKeys = toSigningKeys(header.GetSigningKeys())
 	c.backups.Failure = header.GetBackupFailure()
 	c.backups.Pending = header.GetBackupPending()
 	if n := header.GetWishes(); n > MaxPrewarms {

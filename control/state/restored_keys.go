@@ -58,6 +58,7 @@ func (m *merge) apply(c *change) Outcome {
 	}
 	m.certificates(c)
 	m.links(c)
+	m.signingKeys(c)
 	return Outcome{}
 }
 

@@ -178,9 +178,12 @@ func (c *change) readSecret(m *ecsv1.SnapshotRecord) error {
 	return nil
 }
 
-// secretUsesSize is the part of Size for the stored secrets and the added headers of a task.
+// secretUsesSize is the part of Size for the stored secrets, the identities and the added headers of a task.
 func secretUsesSize(s *task.Spec) int {
 	n := len(s.Authority)
+	for _, id := range s.Identities {
+		n += 64 + len(id.Name) + len(id.Audience) + len(id.TokenURL)
+	}
 	for _, u := range s.StoredSecrets {
 		n += 64 + len(u.Variable) + len(u.Name) + 16*len(u.Hosts) + len(strings.Join(u.Hosts, ""))
 	}

@@ -82,7 +82,7 @@ func (cmd NoteLocalSettings) apply(c *change) Outcome {
 // Settings returns the settings of the cluster. It is never nil.
 func (sn *Snapshot) Settings() *Settings { return sn.settings }
 
-// WatchSettings returns a channel that closes when the settings or the log version change.
+// WatchSettings returns a channel that closes when the settings, the signing keys or the log version change.
 func (sn *Snapshot) WatchSettings() <-chan struct{} { return sn.settingsChanged }
 
 func (s *Settings) writeTo(header *ecsv1.SnapshotHeader) {

@@ -30,6 +30,7 @@ type Snapshot struct {
 	storeNotes  NoteStore
 	settings    *Settings
 	pools       task.Pools
+	signingKeys *SigningKeys // nil: see signingKeysOf
 
 	tasks    tree.Radix[*task.Task] // unfinished tasks by ID
 	on       tree.Radix[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix

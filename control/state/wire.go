@@ -101,6 +101,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_NoteStoredFiles{NoteStoredFiles: &ecsv1.NoteStoredFiles{Of: string(c.Of), Files: wire.FromStoredFiles(&c.Files)}}
 	case NoteStore:
 		m.Kind = &ecsv1.Command_NoteStore{NoteStore: &ecsv1.NoteStore{Prepared: c.Prepared, Swept: c.Swept}}
+	case RotateSigningKey:
+		m.Kind = &ecsv1.Command_RotateSigningKey{RotateSigningKey: c.toWire()}
 	case SetPools:
 		m.Kind = &ecsv1.Command_SetPools{SetPools: c.toWire()}
 	case ChangeSettings:
@@ -232,6 +234,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return c, now, nil
 	case *ecsv1.Command_NoteStore:
 		return NoteStore{Prepared: k.NoteStore.GetPrepared(), Swept: k.NoteStore.GetSwept()}, now, nil
+	case *ecsv1.Command_RotateSigningKey:
+		return toRotateSigningKey(k.RotateSigningKey), now, nil
 	case *ecsv1.Command_SetPools:
 		return SetPools{Pools: wire.ToPools(k.SetPools.GetPools())}, now, nil
 	case *ecsv1.Command_ChangeSettings:

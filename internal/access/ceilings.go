@@ -22,6 +22,7 @@ type Ceilings struct {
 	Hosts        []string // that tasks and webhooks may reach, in the spelling of package hostlist
 	Registries   []string // from which it may run images
 	Capabilities []string // that it may add
+	Audiences    []string // for which its tasks may get identity tokens
 	Isolation    string   // that every task gets: "gvisor", or empty if each task chooses
 	// Weight is the owner's share when several owners wait: an owner with weight 2 gets twice as much of the
 	// cluster as one with weight 1. The value 0 counts as 1.
@@ -54,6 +55,7 @@ const (
 	FieldRegistries   = "registries"
 	FieldCapabilities = "capabilities"
 	FieldIsolation    = "isolation"
+	FieldAudiences    = "audiences"
 	FieldWeight       = "weight"
 	FieldExpiry       = "expires_in"
 )
@@ -66,11 +68,17 @@ func (c *Ceilings) Equal(other *Ceilings) bool {
 	same := func(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	return c.Running == other.Running && c.MilliCPU == other.MilliCPU && c.Memory == other.Memory && c.Run == other.Run && c.Weight == other.Weight &&
 		c.Result == other.Result && c.Stored == other.Stored && c.Disk == other.Disk && same(c.Networks, other.Networks) && same(c.Hosts, other.Hosts) &&
-		same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities) && c.Isolation == other.Isolation
+		same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities) && c.Isolation == other.Isolation &&
+		same(c.Audiences, other.Audiences)
 }
 
 // NeedsGVisor reports whether all tasks must run in gVisor. c may be nil.
 func (c *Ceilings) NeedsGVisor() bool { return c != nil && c.Isolation != "" }
+
+// AllowsAudience reports whether tasks may get identity tokens for an audience. c may be nil.
+func (c *Ceilings) AllowsAudience(audience string) bool {
+	return c == nil || c.Audiences == nil || slices.Contains(c.Audiences, audience)
+}
 
 // InRegistries reports whether a repository is in one of the registries, or below one of their
 // paths. A nil list allows every repository.
@@ -113,6 +121,8 @@ func (k *Key) Set(field string, from *Key) bool {
 		k.Ceilings.Capabilities = from.Ceilings.Capabilities
 	case FieldIsolation:
 		k.Ceilings.Isolation = from.Ceilings.Isolation
+	case FieldAudiences:
+		k.Ceilings.Audiences = from.Ceilings.Audiences
 	case FieldWeight:
 		k.Ceilings.Weight = from.Ceilings.Weight
 	case FieldExpiry:

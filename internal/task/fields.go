@@ -45,6 +45,10 @@ var Fields = []Field{
 		Without: Phrase{One: "can't add secrets to requests", Many: "can't add secrets to requests",
 			Detail: " (that needs an agent of the current version that enforces allowlists, on a machine with the package ca-certificates)"}},
 	{Name: "secrets", Since: 9, Used: func(t *Task) bool { return len(t.Spec.StoredSecrets) > 0 }, AnyAgent: true},
+	{Name: "identity", Since: 10, Used: func(t *Task) bool { return len(t.Spec.Identities) > 0 },
+		OldAgentCannot: "give a task identity tokens (identity)", Attribute: AttributeIdentity,
+		Without: Phrase{One: "can't give tasks identity tokens", Many: "can't give tasks identity tokens",
+			Detail: " (that needs an agent of the current version)"}},
 	{Name: "allow_hosts", Since: 8, Used: func(t *Task) bool {
 		return t.Spec.Network == NetworkHosts || len(t.Spec.AllowHosts) > 0 || t.Spec.HostsVersion > 0
 	},

@@ -68,6 +68,8 @@ type Spec struct {
 	// Authority is set if the task's agent may add headers to its requests, which needs NetworkHosts. It names the task for which the
 	// certificate authority was made. A fork keeps that of its original, because its files may have a copy of the certificate.
 	Authority ID
+	// Identities are the OpenID Connect tokens that each attempt gets anew. Each has another name.
+	Identities []Identity
 	// DefaultCaps keeps Docker's default capabilities, as for all v1 tasks.
 	DefaultCaps bool
 	// AllowSetuid lets sudo and other setuid programs gain the privileges that root would have in this task.

@@ -37,7 +37,7 @@ func (u SecretUse) String() string {
 type HeaderRule struct {
 	Host    string // a name, or a wildcard such as *.example.com, in the spelling of package hostlist
 	Header  string
-	Secrets []string // their names
+	Secrets []string // their names, or a TokenReference
 	Sealed  []byte   // the texts, which only control nodes can decrypt
 }
 
@@ -47,7 +47,11 @@ func (s *Spec) SecretNames() (names []string) {
 		names = append(names, u.Name)
 	}
 	for _, r := range s.HeaderRules {
-		names = append(names, r.Secrets...)
+		for _, name := range r.Secrets {
+			if _, isToken := ReferencedToken(name); !isToken {
+				names = append(names, name)
+			}
+		}
 	}
 	return names
 }

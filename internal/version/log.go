@@ -42,7 +42,8 @@ package version
 //	   batches can be paused, and their pace can be changed;
 //	   runs for earlier times; schedules keep their newest run, and recover from a clock that was ahead;
 //	   a task keeps the output of its earlier attempts; a ceiling on isolation;
-//	   pools of machines, and constraints on node.pool and node.arch
+//	   pools of machines, and constraints on node.pool and node.arch;
+//	   identity tokens for tasks, their signing keys, and a ceiling on their audiences
 //
 // Those up to 9 are released, and so cannot change. A new stored field, a new command or another effect
 // of an entry needs a number that is not released. The one in log_next.go is always one higher.

@@ -46,7 +46,17 @@ func (c *Contents) DescribeChanges() (paragraphs []string) {
 	if len(c.Changes.Lost) > 0 {
 		paragraphs = append(paragraphs, "these later changes are lost, so redo them:"+listed(c.Changes.Lost))
 	}
+	if c.replacesSigningKey() {
+		paragraphs = append(paragraphs, "the tasks' identity tokens get a new signing key, because no backup in a store "+
+			"shows that the old one was not retired; if Google has the keys, upload `ecsctl identity keys` again")
+	}
 	return paragraphs
+}
+
+// replacesSigningKey reports whether verifiers may have a key with which the restored cluster does not sign.
+func (c *Contents) replacesSigningKey() bool {
+	sn := c.Restored()
+	return sn.LogVersion() >= state.LogVersionIdentity && !sn.SigningKeys().Confirmed() && !c.uncommitted
 }
 
 // CheckComplete returns an error if the restored cluster may lack revocations that intact backups have.

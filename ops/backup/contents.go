@@ -40,6 +40,8 @@ type Contents struct {
 	ca           *pki.CA
 	gossip, seal []byte
 	settings     map[string]yaml.Node // A Node keeps the spelling of a value.
+
+	laterMakesBackups bool // a later backup says that the cluster was still making backups
 }
 
 // Parse returns an error unless the files of a backup have everything that a restore needs.

@@ -37,6 +37,10 @@ func (c *Contents) KeepRevocations(ctx context.Context, store objectstore.Store,
 	if !usable && c.ca == nil || len(incarnations) == 0 && c.HasBackupsInStore() {
 		return fmt.Errorf("the object store has no usable backup of the cluster %s", c.State.Cluster())
 	}
+	// Each rotation starts a backup, so the store knows of all of them unless one is unusable, or backups were off.
+	if usable && len(c.Changes.Warnings) == 0 && (c.State.MakesBackups() || c.laterMakesBackups) {
+		c.store.ConfirmSigningKeys()
+	}
 	return nil
 }
 
@@ -140,6 +144,7 @@ func (c *Contents) merge(other *Contents, later bool) {
 	}
 	c.Changes.Kept = union(c.Changes.Kept, c.store.KeepRevocations(other.State, now))
 	if later {
+		c.laterMakesBackups = c.laterMakesBackups || other.State.MakesBackups()
 		c.Changes.Lost = union(c.Changes.Lost, lostChanges(c.Restored(), other.State))
 	}
 }

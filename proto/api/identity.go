@@ -95,7 +95,7 @@ type SigningKeyRotation struct {
 	Step string `json:"step"` // RotationBegin, RotationFinish or RotationRevoke
 }
 
-// The steps of a rotation of the signing key, in their order. Repeating a step changes nothing.
+// The steps of a rotation of the signing key, in their order.
 const (
 	// RotationBegin publishes a new key, which does not sign yet.
 	RotationBegin = "begin"

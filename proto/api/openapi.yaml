@@ -25,6 +25,7 @@ tags:
   - {name: schedules, x-displayName: Schedules, description: 'A schedule runs a stored task or batch at certain times.'}
   - {name: images, x-displayName: Images, description: 'Keep your own images in the cluster, and store registry credentials.'}
   - {name: secrets, x-displayName: Secrets, description: 'Store tokens that tasks get as variables, or use without being able to read them.'}
+  - {name: identity, x-displayName: Identity, description: 'Tasks prove with OpenID Connect tokens who owns them.'}
   - {name: cluster, x-displayName: Cluster, description: 'List, add and remove nodes, and maintain the cluster.'}
   - {name: service, x-displayName: Keys and service, description: 'Manage API keys, and read logs, metrics and the description of the API.'}
   - {name: v1, x-displayName: Earlier API (v1), description: 'Routes for clients of an earlier service called ECS.'}
@@ -2278,6 +2279,94 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
+  /v2/identity:
+    get:
+      tags: [identity]
+      operationId: getIdentity
+      summary: Describe the tasks' tokens
+      description: |
+        Returns the issuer and the subject of the tokens that an owner's tasks get with the field `identity`, and the
+        public keys that verify them. No route returns a token.
+      parameters:
+        - {name: owner, in: query, description: 'The owner, which is an API key without a team, or `team:NAME`. You need the role `admin` to name an owner other than yourself.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The issuer, the subject and the keys
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Identity'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRead', description: 'The key has the role `backup`, or `owner` names another owner and the caller lacks the role `admin` (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/identity/rotate:
+    post:
+      tags: [identity]
+      operationId: rotateSigningKey
+      summary: Rotate the signing key
+      description: |
+        Requires the role `admin`. Takes one step of a rotation. `begin` publishes a new key, which does not sign yet.
+        When all verifiers have that key, `finish` makes it sign, and gives running tasks new tokens. The old key then
+        stays published for an hour, unless `revoke` removes it at once.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SigningKeyRotation'}
+            examples:
+              begin:
+                value: {step: begin}
+      responses:
+        '200':
+          description: The keys after the step
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Identity'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The step does not follow the last one (`rotation_refused`), or an upgrade is not finished (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /.well-known/openid-configuration:
+    get:
+      tags: [identity]
+      operationId: getOpenIDConfiguration
+      security: []
+      summary: Get the discovery document
+      description: Tells other services, as OpenID Connect Discovery defines it, where the keys of the issuer are.
+      responses:
+        '200':
+          description: The discovery document
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Discovery'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /.well-known/jwks.json:
+    get:
+      tags: [identity]
+      operationId: getJWKS
+      security: []
+      summary: Get the public keys
+      description: Returns the keys that verify the tasks' tokens. A control node answers even while there is no leader.
+      responses:
+        '200':
+          description: The public keys
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/JWKS'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/secrets:
     get:
       tags: [secrets]
@@ -3638,6 +3727,14 @@ components:
             The stored secrets that the task gets, each written as `NAME` or `VARIABLE=NAME`. The variable of a secret with
             hosts has only a placeholder, and the task must be allowed to reach those hosts. For such a task, the network
             `egress` becomes the allowlist `*`.
+        identity:
+          type: array
+          items: {type: string}
+          maxItems: 10
+          description: |
+            The OpenID Connect tokens that the task gets, each written as `NAME=AUDIENCE`. A token is in the file
+            `/.ecs/identity/NAME`, and is renewed while the task runs. The names `google` and `aws` need no audience,
+            and also set the variables that the libraries of that cloud read.
         workdir: {type: string, pattern: '^/', description: 'The program''s working directory. The path must be absolute, must not contain `..`, and must not be in /proc or /sys.'}
         user: {type: string, description: 'The user that runs the program, as a name or id, optionally with `:group` or `:gid`.'}
         stdin: {$ref: '#/components/schemas/Content', description: 'The program''s whole standard input. This field cannot be combined with `open_stdin` or `tty`.'}
@@ -4264,6 +4361,8 @@ components:
         env: {type: array, items: {type: string}, description: 'Environment variables as `KEY=value`, without the secret ones'}
         secret_env: {type: array, items: {type: string}, description: 'The names of the secret environment variables, without their values'}
         secrets: {type: array, items: {type: string}, description: 'The stored secrets of the task, each written as `NAME` or `VARIABLE=NAME`'}
+        identity: {type: array, items: {type: string}, description: 'The identity tokens in the task''s container, each written as `NAME=AUDIENCE`'}
+        header_identity: {type: array, items: {type: string}, description: 'The identity tokens that only added headers carry, from E2B''s option `iam`'}
         header_hosts: {type: array, items: {type: string}, description: 'The hosts for whose HTTPS requests the task was given secrets or headers'}
         workdir: {type: string, description: 'The directory in which the program starts. If the field is absent, the image''s working directory applies.'}
         user: {type: string, description: 'The name or id of the program''s user, optionally with a group. If the field is absent, the image''s user applies.'}
@@ -5132,6 +5231,67 @@ components:
       properties:
         secrets: {type: array, items: {$ref: '#/components/schemas/Secret'}, description: 'The secrets, sorted by owner and name'}
 
+    Identity:
+      type: object
+      additionalProperties: false
+      required: [issuer, owner, subject, keys]
+      properties:
+        issuer: {type: string, description: 'The claim `iss` of all tokens'}
+        default_issuer: {type: boolean, description: 'The issuer is the default, which is no reachable address, so verifiers need a copy of the keys.'}
+        owner: {type: string, description: 'The API key without a team, or `team:NAME`'}
+        subject: {type: string, description: 'The claim `sub` of the owner''s tokens'}
+        google_provider: {type: string, description: 'The audience of the identity `google`, from the setting `identity_google_provider`'}
+        aws_role: {type: string, description: 'The role that the identity `aws` assumes, from the setting `identity_aws_role_prefix`'}
+        keys: {type: array, items: {$ref: '#/components/schemas/SigningKey'}, description: 'The published keys, beginning with the one that signs'}
+
+    SigningKey:
+      type: object
+      additionalProperties: false
+      required: [state, jwk]
+      properties:
+        state: {enum: [signing, next, retired], description: 'Whether the key signs, will sign after the rotation, or has signed'}
+        until: {type: string, format: date-time, description: 'When a retired key is no longer published'}
+        jwk: {$ref: '#/components/schemas/JWK', description: 'The public key'}
+
+    SigningKeyRotation:
+      type: object
+      additionalProperties: false
+      required: [step]
+      properties:
+        step: {enum: [begin, finish, revoke], description: 'The step to take'}
+
+    JWK:
+      type: object
+      additionalProperties: false
+      required: [kty, alg, use, kid, crv, x, y]
+      properties:
+        kty: {enum: [EC], description: 'The type of the key'}
+        alg: {enum: [ES256], description: 'The algorithm of the signatures'}
+        use: {enum: [sig], description: 'The purpose of the key'}
+        kid: {type: string, description: 'The ID with which a token''s header names the key'}
+        crv: {enum: [P-256], description: 'The curve'}
+        x: {type: string, description: 'The first coordinate, in base64url'}
+        y: {type: string, description: 'The second coordinate, in base64url'}
+
+    JWKS:
+      type: object
+      additionalProperties: false
+      required: [keys]
+      properties:
+        keys: {type: array, items: {$ref: '#/components/schemas/JWK'}, description: 'The public keys'}
+
+    Discovery:
+      type: object
+      additionalProperties: false
+      required: [issuer, jwks_uri, response_types_supported, subject_types_supported, id_token_signing_alg_values_supported, claims_supported]
+      properties:
+        issuer: {type: string, description: 'The claim `iss` of all tokens'}
+        jwks_uri: {type: string, description: 'The address of the public keys'}
+        response_types_supported: {type: array, items: {type: string}, description: 'Always `id_token`'}
+        subject_types_supported: {type: array, items: {type: string}, description: 'Always `public`'}
+        id_token_signing_alg_values_supported: {type: array, items: {type: string}, description: 'Always `ES256`'}
+        claims_supported: {type: array, items: {type: string}, description: 'The claims that a token can have'}
+
     WarmAnswer:
       type: object
       additionalProperties: false
@@ -5361,6 +5521,7 @@ components:
         hosts: &hosts {type: array, maxItems: 1000, items: {type: string}, description: 'All the hosts that tasks and webhooks may reach, written as in `allow_hosts` but without `!`. An empty list allows no host. If this quota is set, tasks with the network `egress` are refused.'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'The registries, as HOST[:PORT][/PATH], whose images a task may run. An image name without a registry refers to the default registry.'}
         capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'The Linux capabilities that a task may add. An empty list allows none.'}
+        audiences: &audiences {type: array, maxItems: 100, items: {type: string}, description: 'The audiences for which a task may get identity tokens. An empty list allows no tokens.'}
         isolation: &key_isolation {enum: [gvisor], description: 'Every task runs in gVisor, and a task that asks for the isolation `default` is refused with 403.'}
         weight: &weight {type: integer, minimum: 0, maximum: 1000, description: 'The key''s share of the capacity while the cluster is full. A key with weight 2 gets twice as much as a key with weight 1. The default is 1.'}
     KeyChange:
@@ -5384,6 +5545,7 @@ components:
         hosts: {type: [array, 'null'], maxItems: 1000, items: {type: string}, description: 'All the hosts that tasks and webhooks may reach. An empty list allows no host, and `null` removes the limit.'}
         registries: {type: [array, 'null'], items: {type: string}, description: 'The registries, as HOST[:PORT][/PATH], whose images a task may run. With `null`, the key has no limit of its own'}
         capabilities: {type: [array, 'null'], items: {type: string}, description: 'The Linux capabilities that a task may add. An empty list allows none, and `null` allows all that the cluster allows.'}
+        audiences: {type: [array, 'null'], items: {type: string}, description: 'The audiences for which a task may get identity tokens. An empty list allows no tokens, and `null` allows all. Running tasks lose the forbidden tokens.'}
         isolation: {enum: [gvisor, null], description: 'With `gvisor`, every container from now on starts in gVisor, also for tasks that were accepted earlier. Running tasks continue. `null` lets each task choose.'}
         weight: {type: [integer, 'null'], description: 'The key''s share of the capacity while the cluster is full. A key with weight 2 gets twice as much as a key with weight 1. `null` restores the default of 1.'}
     Role:
@@ -5413,6 +5575,7 @@ components:
         hosts: *hosts
         registries: *registries
         capabilities: *capabilities
+        audiences: *audiences
         isolation: *key_isolation
         weight: *weight
         created_at: {type: string, format: date-time, description: 'When the cluster stored the key'}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"log/slog"
 	"reflect"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/dispatch"
+	"ecs/control/identity"
 	"ecs/control/place"
 	"ecs/control/state"
 	storedsecrets "ecs/control/store/secrets"
@@ -104,6 +106,8 @@ type plainBox struct{ storedsecrets.Box }
 
 func (plainBox) Open(plain, _ []byte) ([]byte, error) { return plain, nil }
 
+func (plainBox) MAC(data []byte) []byte { return new(sha256.Sum256(data))[:] }
+
 // checkAssignment places a task on an agent that offers everything, and checks what that agent receives.
 func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secrets task.Secrets) {
 	node := &task.Node{ID: "a1", Name: "a1", Zone: "z", OutputAddr: "a1:7451", Capacity: want.Resources.Whole(), Attributes: map[string]string{}}
@@ -117,6 +121,7 @@ func checkAssignment(t *testing.T, log *memLog, id task.ID, want task.Spec, secr
 		log.restart(t) // the store's channels have to belong to the bubble
 		server := dispatch.New(dispatch.Config{Log: log, Snapshot: log.Snapshot, OpenSecrets: openSecrets, Seal: plainBox{},
 			Batches:  batch.New(nil, nil, nil, nil, batch.Keeping{}),
+			Issuer:   identity.NewIssuer(plainBox{}, func() identity.Settings { return identity.Settings{} }),
 			Failures: place.NewFailures(),
 			Peer: func(context.Context) (pki.Identity, error) {
 				return pki.Identity{Role: pki.RoleAgent, ID: "a1"}, nil

@@ -18,7 +18,8 @@ func samples() []api.TaskRequest {
 	return []api.TaskRequest{
 		{
 			Image: "busybox:1", Pull: api.PullAlways, Command: []string{"date"}, Entrypoint: []string{"env"},
-			Env: []string{"A=1"}, SecretEnv: []string{"B=2"}, Secrets: []string{"C=stored"}, Workdir: "/tmp", User: "nobody", StopSignal: "SIGINT",
+			Env: []string{"A=1"}, SecretEnv: []string{"B=2"}, Secrets: []string{"C=stored"},
+			Identity: []string{"vault=https://vault.example.com"}, Workdir: "/tmp", User: "nobody", StopSignal: "SIGINT",
 			Stdin: new(api.NewContent([]byte("input"))), Exec: true, AwaitFiles: true,
 			Files:   []api.File{{Path: "/in", Mode: "0600", Content: api.NewContent([]byte("file"))}},
 			Outputs: []string{"/out"}, CreateOutputs: true, MaxOutputs: 2 << 20, MaxOutput: 3 << 20,
@@ -54,6 +55,7 @@ var (
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
 		Placement.Zones Placement.Spread Placement.Constraints.Label Placement.Constraints.Values Placement.Constraints.Not
 		StoredSecrets.Variable StoredSecrets.Name StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority
+		Identities.Name Identities.Audience Identities.TokenURL Identities.HeadersOnly
 		Secrets SecretEnvNames HasAuth Stdin StdinSize OpenStdin TTY TTYSize.Rows TTYSize.Cols
 		Files.Path Files.Mode Files.Content Files.Size FilesTar FilesTarSize AwaitFiles
 		AwaitReader AwaitMachine MaxOutput MaxOutputs Outputs CreateOutputs`)
@@ -61,7 +63,7 @@ var (
 
 // notParsed are the fields of task.Spec that a control node sets itself.
 var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
-	"AwaitMachine Stored.NeedsHoles StoredSecrets.Hosts " +
+	"AwaitMachine Stored.NeedsHoles StoredSecrets.Hosts Identities.TokenURL Identities.HeadersOnly " +
 	"HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 
 // notAnswered are the members of a request that the answer deliberately does not repeat.
@@ -70,6 +72,7 @@ var notAnswered = strings.Fields("secret_env stdin files.content files_tar files
 // commandLines are arguments of `ecsctl run` that together send the values of the samples.
 var commandLines = []string{
 	`--pull always --entrypoint env --env A=1 --secret-env B=2 --secret C=stored --workdir /tmp --user nobody
+		--identity vault=https://vault.example.com
 		--stop-signal SIGINT --exec --file tree:/in --output /out --create-outputs --max-outputs 2MiB --max-output 3MiB
 		--cpu-reservation 0.5 --cpus 2 --memory 512MiB --memory-reservation 128MiB --pids-limit 99 --shm-size 4MiB --disk 5MiB
 		--ulimit nofile=100:200 --cap-add default,KILL --allow-setuid --network egress --isolation gvisor
@@ -122,6 +125,7 @@ var notAudited = []exception{
 		Secrets.Env Secrets.Stdin Secrets.Files Secrets.FilesTar Secrets.Auth.Username Secrets.Auth.Password Secrets.Auth.Email
 		Webhook.URL Webhook.Key`,
 		"they may contain secrets"},
+	{`Spec.Identities.Name Spec.Identities.TokenURL Spec.Identities.HeadersOnly`, "only the audience says who accepts a token"},
 	{`DeclinesGVisor`, "the record has the isolation that the task gets"},
 	{`Spec.Workdir Spec.StopSignal Spec.SecretEnvNames Spec.StoredSecrets.Variable Spec.StdinSize Spec.OpenStdin Spec.TTY
 		Spec.TTYSize.Rows Spec.TTYSize.Cols Spec.Files.Path Spec.Files.Mode Spec.Files.Size Spec.FilesTarSize Spec.AwaitFiles

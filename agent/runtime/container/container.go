@@ -76,6 +76,8 @@ type container struct {
 	request *initwire.StartRequest
 	// tar is the path of an archive to unpack in the container before the program starts, or empty.
 	tar string
+	// identity holds the task's first identity tokens. It is nil if the container gets none.
+	identity task.IdentityFiles
 	// checkStart may be nil. It is called right before the program starts, and an error from it prevents the start.
 	checkStart func() error
 	stopSignal syscall.Signal
@@ -114,6 +116,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	c.hosts.initial = allowlist.State{Version: o.Spec.HostsVersion, Allowed: o.Spec.AllowHosts,
 		AddsHeaders: o.Spec.Authority != ""}
 	c.hosts.headers = o.Headers
+	c.identity = o.Identity
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.isSandbox, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources

@@ -77,6 +77,7 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 		StopSignal: int(stopSignal(o.Spec, image.StopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
 		Caps: caps, AllowSetuid: o.Spec.AllowSetuid, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != "", Resumed: o.Spec.Stored.Saved}
+	request.Env = withGoogleProject(request.Env, &o.Spec)
 	if o.Spec.Authority != "" {
 		request.Env, request.Bundles = withTrust(request.Env)
 	}

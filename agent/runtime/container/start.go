@@ -150,7 +150,8 @@ func (c *container) recordAndFence(ctx context.Context) error {
 // prepareProgram does the last steps before the program starts:
 //
 //  1. It checks that the program may still start, because starting the container may have taken a long time.
-//  2. It provides the input files and ecs-helper, and restores the hard links of a sandbox's saved files.
+//  2. It provides the input files, identity tokens and ecs-helper, and restores the hard links of a sandbox's saved
+//     files.
 //  3. It starts the allowlist proxy.
 //  4. It resets the CPU weight, which was raised to speed up the container's start.
 func (c *container) prepareProgram(ctx context.Context) error {
@@ -171,6 +172,11 @@ func (c *container) prepareProgram(ctx context.Context) error {
 	}
 	if err := c.helper.provide(c.request.Helper, c.log); err != nil {
 		return err
+	}
+	if len(c.identity) > 0 {
+		if err := c.dir.writeIdentity(c.identity); err != nil {
+			return err
+		}
 	}
 	c.hosts.serve(c.dir)
 	if err := c.hosts.prepareHeaders(c.dir); err != nil {

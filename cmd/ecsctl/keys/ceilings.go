@@ -68,16 +68,20 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, hosts, egress (which includes hosts); any: all", listed)
 	k.flag(flags, "hosts", "hosts", "`HOSTS` that tasks and webhooks may reach, such as example.com,*.example.org:22 or @FILE, which forbids the network egress; none: no host; any: no limit", k.hosts)
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
-	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", func(text string) (any, error) {
-		if text == wordNone {
-			return []string{}, nil
-		}
-		return listed(text)
-	})
+	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", listedOrNone)
+	k.flag(flags, "audiences", access.FieldAudiences,
+		"`AUDIENCES` for which tasks may get identity tokens; none: no tokens; any: all", listedOrNone)
 	k.flag(flags, "isolation", access.FieldIsolation,
 		"`KIND` of container for all tasks: gvisor; any: each task chooses", isolation)
 	k.flag(flags, "weight", "weight", "`N` times the share of other keys while tasks wait (default 1)", count)
 	return k
+}
+
+func listedOrNone(text string) (any, error) {
+	if text == wordNone {
+		return []string{}, nil
+	}
+	return listed(text)
 }
 
 // hosts reads a value of --hosts. A repeated flag adds to the list, as --allow-host does.
@@ -224,6 +228,7 @@ func ceilingText(c *api.Ceilings) string {
 	}
 	add("registries", list(c.Registries), c.Registries != nil)
 	add("capabilities", list(c.Capabilities), c.Capabilities != nil)
+	add("audiences", list(c.Audiences), c.Audiences != nil)
 	add("isolation", c.Isolation, c.Isolation != "")
 	add("weight", strconv.Itoa(c.Weight), c.Weight > 0)
 	return strings.Join(parts, " ")

@@ -75,6 +75,8 @@ func (o *options) table() []flag {
 		{"user u", &r.User, "/user", "`USER`[:group], by name or number"},
 		{"workdir w", &r.Workdir, "/workdir", "working `DIRECTORY`"},
 		{"env e", &r.Env, "/env", "`NAME=value` for the program; NAME alone copies it from the environment"},
+		{"identity", &r.Identity, "/identity", "put a token for `NAME=AUDIENCE` into /.ecs/identity/NAME, which proves who " +
+			"owns the task; google or aws: also configure the libraries of that cloud"},
 		{"secret", &r.Secrets, "/secrets", "give the task the secret `NAME` of ecsctl secrets set; VARIABLE=NAME chooses another variable"},
 		{"secret-env", &r.SecretEnv, "/secret_env", "`NAME=value`, like --env, but stored encrypted and never shown"},
 		{"env-file", &o.envFiles, "", "`FILE` with a variable for the program on each line, like --env; a line with export is read as in a shell"},

@@ -168,6 +168,7 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	}
 	showAllowed(s, spec.Network, spec.AllowHosts)
 	s.Line("Secrets", strings.Join(spec.Secrets, ", "))
+	s.Line("Identity", strings.Join(slices.Concat(spec.Identity, spec.HeaderIdentity), ", "))
 	s.Line("Headers added for", strings.Join(spec.HeaderHosts, ", "))
 	s.Line("Public ports", portsText(spec.PublicPorts))
 	s.Line("Host header", spec.PortHost)

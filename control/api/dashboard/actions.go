@@ -50,7 +50,9 @@ func whyNoRerun(s *api.Spec, own bool) string {
 	switch {
 	case len(s.Secrets) > 0 && !own: // another owner has chosen the program, and it would get the visitor's secrets
 		return "only its owner can run this task again, because it names stored secrets, and the new task would get yours"
-	case len(s.HeaderHosts) > 0 && len(s.Secrets) == 0:
+	case len(s.Identity) > 0 && !own:
+		return "only its owner can run this task again, because it has identity tokens, and the new task would get yours"
+	case len(s.HeaderHosts) > 0 && len(s.Secrets) == 0, len(s.HeaderIdentity) > 0:
 		return "the task can't be run again from here, because its specification lacks the rules for its added headers; create it again"
 	case len(s.SecretEnv) > 0 || s.HasRegistryAuth:
 		gone = "secrets"

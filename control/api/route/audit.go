@@ -160,6 +160,13 @@ func (a *Auditor) taskDetails(s *task.Spec) []slog.Attr {
 	if names := s.SecretNames(); len(names) > 0 {
 		attrs = append(attrs, slog.Any("secret_names", names))
 	}
+	if len(s.Identities) > 0 {
+		audiences := make([]string, len(s.Identities))
+		for i, id := range s.Identities {
+			audiences[i] = id.Audience
+		}
+		attrs = append(attrs, slog.Any("audiences", audiences))
+	}
 	if s.Isolation != "" {
 		attrs = append(attrs, slog.String("isolation", string(s.Isolation)))
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/control/codec"
+	"ecs/control/identity"
 	"ecs/control/limit"
 	"ecs/control/webhook/target"
 	"ecs/internal/portdomain"
@@ -26,6 +27,7 @@ type Policy struct {
 	OverbookMemory bool
 	Ports          Ports
 	MaxKeyLife     time.Duration // of new and extended API keys; 0: no limit
+	Identity       identity.Settings
 }
 
 // Ports has the settings for the HTTP addresses of tasks' ports.

@@ -84,6 +84,7 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.DurationVar(&v.FinalizeAfter, "upgrade-finalize-after", upgrade.DefaultFinalizeAfter, "`DURATION` for which all control nodes must run a new version before the cluster switches to its log version, after which you cannot downgrade; 0: switch only with ecsctl cluster upgrade finalize")
 	fs.DurationVar(&v.CompareInterval, "compare-interval", compare.DefaultInterval, "`DURATION` between the leader's checks that all control nodes have the same state; 0: no checks")
 	fs.BoolVar(&v.AuditArgv, "audit-argv", false, "write command lines to the audit log as text instead of hashes; they may contain secrets")
+	v.Identity.Define(fs)
 	v.AuditLog.Define(fs, "audit-log", "`FILE` for the audit log, as JSON lines; empty: none", usualAuditLog())
 }
 
@@ -116,7 +117,7 @@ func usualAuditLog() telemetry.Keep {
 
 // Check completes the values after their flags were set, and returns all their faults. It does no I/O.
 func (v *Values) Check() error {
-	faults := []error{v.AuditLog.Check(), v.checkRegistries(), v.checkBackups()}
+	faults := []error{v.AuditLog.Check(), v.checkRegistries(), v.checkBackups(), v.Identity.Check()}
 	for _, f := range v.limitFlags() {
 		if *f.value < 0 || *f.value > access.MaxLimit {
 			faults = append(faults, fmt.Errorf("--%s %d: want 0 to %d", f.name, *f.value, access.MaxLimit))

@@ -51,7 +51,7 @@ func Admit(box Box, stored state.Secrets, t *task.Task, secretEnv []string, rule
 		return refusal(task.CodeInvalidTask, fmt.Sprintf("a secret is added to requests to %s, but the task has no network; add the host to allow_hosts (--allow-host %[1]s)", host))
 	}
 	s.Authority = cmp.Or(s.Authority, t.ID)
-	return checkHeaders(values{box, stored, t})
+	return checkHeaders(withoutTokens(box, stored, t))
 }
 
 // checkHeaders refuses a task of which a header cannot be added.
@@ -91,7 +91,8 @@ func SealRules(box Box, stored state.Secrets, t *task.Task, rules []codec.Header
 		}
 		sealed = append(sealed, rule)
 	}
-	return sealed, checkHeaders(values{box, stored, &task.Task{Owner: t.Owner, Spec: task.Spec{HeaderRules: sealed}}})
+	changed := &task.Task{Owner: t.Owner, Spec: task.Spec{HeaderRules: sealed, Identities: t.Spec.Identities}}
+	return sealed, checkHeaders(withoutTokens(box, stored, changed))
 }
 
 // sealRule encrypts one rule, or returns the rule of t that it keeps.
@@ -114,7 +115,7 @@ func sealRule(box Box, t *task.Task, given codec.HeaderRule) (rule task.HeaderRu
 
 // PermitResume refuses to resume a sandbox whose next attempt would lack a variable. Refusals are *task.Error.
 func PermitResume(box Box, stored state.Secrets, t *task.Task) error {
-	if _, err := (values{box, stored, t}).variables(nil); err != nil {
+	if _, err := (values{box, stored, t, nil}).variables(nil); err != nil {
 		return &task.Error{Code: task.CodeNoSecret, Task: t.ID, Message: fmt.Sprintf("the sandbox cannot be started again, and keeps its files: %v", err)}
 	}
 	return nil

@@ -19,31 +19,34 @@ const withheld = "the cluster was restored while this sandbox ran, so it gives t
 // ForAttempt returns a task's secret variables together with those of its stored secrets, and its headers, which are nil if it has
 // no Spec.Authority. The error says why the attempt cannot start. A sandbox with saved files starts even if a header is missing,
 // because removing a token must not lock its owner out. Only the requests that need the header fail then.
-func ForAttempt(box Box, stored state.Secrets, t *task.Task, secretEnv []string) (env []string, headers *task.Headers, err error) {
-	if env, err = (values{box, stored, t}).variables(secretEnv); err != nil {
+func ForAttempt(box Box, stored state.Secrets, t *task.Task, secretEnv []string,
+	tokens map[string]string) (env []string, headers *task.Headers, err error) {
+	v := values{box, stored, t, tokens}
+	if env, err = v.variables(secretEnv); err != nil {
 		return nil, nil, err
 	}
 	if t.Spec.Authority != "" && !t.Spec.Stored.Saved {
-		err = firstMissing(values{box, stored, t}.headers())
+		err = firstMissing(v.headers())
 	}
-	return slices.Concat(secretEnv, env), Headers(box, stored, t), err
+	return slices.Concat(secretEnv, env), Headers(box, stored, t, tokens), err
 }
 
 // Headers returns the present headers of a task, or nil if it has no Spec.Authority. It withholds the values and the key from an
-// attempt that this cluster has not placed, because any agent can claim to run it.
-func Headers(box Box, stored state.Secrets, t *task.Task) *task.Headers {
+// attempt that this cluster has not placed, because any agent can claim to run it. tokens has the attempt's identity
+// tokens by name.
+func Headers(box Box, stored state.Secrets, t *task.Task, tokens map[string]string) *task.Headers {
 	if t.Spec.Authority == "" {
 		return nil
 	}
-	h := &task.Headers{ByHost: values{box, stored, t}.headers(), Key: box.MAC(fmt.Appendf(nil, "authority %q of %q", t.Spec.Authority, t.Owner))}
-	for _, use := range t.Spec.StoredSecrets { // a host that was removed from a secret is refused here, but does not keep the task from starting
-		for _, host := range use.Hosts {
-			if s := stored.Find(t.Owner, use.Name); s != nil && len(s.Hosts) > 0 && !slices.Contains(s.Hosts, host) {
-				h.ByHost[host] = task.HostHeaders{Missing: fmt.Sprintf("the secret %s is no longer for %s; submit the task again to reach that host without it", use.Name, host)}
-			}
-		}
+	h := &task.Headers{
+		ByHost: values{box, stored, t, tokens}.presentHeaders(),
+		Key:    box.MAC(fmt.Appendf(nil, "authority %q of %q", t.Spec.Authority, t.Owner)),
 	}
-	h.Sum = box.MAC(fmt.Appendf(nil, "headers of %q: %q", t.ID, h.ByHost)) // fmt sorts the keys of maps
+	summed := h.ByHost
+	if len(t.Spec.Identities) > 0 { // Each token is different, but a restored cluster must compute the same Sum.
+		summed = withoutTokens(box, stored, t).presentHeaders()
+	}
+	h.Sum = box.MAC(fmt.Appendf(nil, "headers of %q: %q", t.ID, summed)) // fmt sorts the keys of maps
 	if t.Recovery != "" {
 		h.Key = nil
 		for host := range h.ByHost {
@@ -67,6 +70,31 @@ type values struct {
 	box    Box
 	stored state.Secrets
 	*task.Task
+	tokens map[string]string // the identity tokens that rules can name
+}
+
+// withoutTokens returns the values of a task in which a fixed text stands for each identity token.
+func withoutTokens(box Box, stored state.Secrets, t *task.Task) values {
+	tokens := make(map[string]string)
+	for _, id := range t.Spec.Identities {
+		tokens[id.Name] = api.SecretPlaceholder
+	}
+	return values{box, stored, t, tokens}
+}
+
+// presentHeaders is like headers, and also refuses the hosts that were removed from a secret. Such a host does not keep
+// the task from starting.
+func (v values) presentHeaders() map[string]task.HostHeaders {
+	byHost := v.headers()
+	for _, use := range v.Spec.StoredSecrets {
+		for _, host := range use.Hosts {
+			if s := v.stored.Find(v.Owner, use.Name); s != nil && len(s.Hosts) > 0 && !slices.Contains(s.Hosts, host) {
+				const text = "the secret %s is no longer for %s; submit the task again to reach that host without it"
+				byHost[host] = task.HostHeaders{Missing: fmt.Sprintf(text, use.Name, host)}
+			}
+		}
+	}
+	return byHost
 }
 
 // variables returns the variables of the task's stored secrets. A variable of the task's own replaces a placeholder, because some
@@ -130,20 +158,33 @@ func (v values) ruleValue(rule task.HeaderRule) (string, error) {
 	}
 	value := texts[0]
 	for i, name := range rule.Secrets {
-		secret := v.stored.Find(v.Owner, name)
-		if secret == nil {
-			return "", errMissing(name)
-		}
-		if len(secret.Hosts) > 0 && !follows(rule, texts, secret.Binding) {
-			return "", fmt.Errorf("the secret %s may be sent only to %s, and only as `%s`", name, strings.Join(secret.Hosts, " and "),
-				cmp.Or(secret.Header, "ecsctl run --secret "+name))
-		}
-		part, err := open(v.box, secret)
+		part, err := v.rulePart(rule, texts, name)
 		if value += part + texts[i+1]; err != nil || checkHeaderValue(value) != nil {
 			return value, err // headerSet.add refuses it, and it must not grow without a limit
 		}
 	}
 	return value, nil
+}
+
+// rulePart returns the value of one stored secret or identity token that a rule names.
+func (v values) rulePart(rule task.HeaderRule, texts []string, name string) (string, error) {
+	if identity, isToken := task.ReferencedToken(name); isToken {
+		token, ok := v.tokens[identity]
+		if !ok {
+			return "", fmt.Errorf("the task has no identity token %s; name it in iam when you create the sandbox, "+
+				"with an audience that your quota allows", identity)
+		}
+		return token, nil
+	}
+	secret := v.stored.Find(v.Owner, name)
+	if secret == nil {
+		return "", errMissing(name)
+	}
+	if len(secret.Hosts) > 0 && !follows(rule, texts, secret.Binding) {
+		return "", fmt.Errorf("the secret %s may be sent only to %s, and only as `%s`", name, strings.Join(secret.Hosts, " and "),
+			cmp.Or(secret.Header, "ecsctl run --secret "+name))
+	}
+	return open(v.box, secret)
 }
 
 // follows reports whether a rule sends a secret exactly as its binding does. A server may echo another header, or a malformed value.

@@ -66,7 +66,7 @@ func (v vault) submit(members string, rules ...codec.HeaderRule) (*task.Task, er
 
 // attempt describes what the next attempt gets.
 func (v vault) attempt(t *task.Task) string {
-	env, headers, err := secrets.ForAttempt(v.box, v.stored(), t, nil)
+	env, headers, err := secrets.ForAttempt(v.box, v.stored(), t, nil, nil)
 	switch {
 	case err != nil:
 		return "fails: " + err.Error()
@@ -175,7 +175,7 @@ func TestAValueWithHostsGoesNowhereElse(t *testing.T) {
 				}
 			}
 			for _, job := range jobs {
-				env, headers, err := secrets.ForAttempt(v.box, v.stored(), job, nil)
+				env, headers, err := secrets.ForAttempt(v.box, v.stored(), job, nil, nil)
 				if err != nil {
 					continue
 				}

@@ -57,7 +57,7 @@ func fromCeilings(c *access.Ceilings) *ecsv1.Ceilings {
 	}
 	return &ecsv1.Ceilings{Running: int64(c.Running), MilliCpu: c.MilliCPU, Memory: c.Memory, Run: int64(c.Run), Result: c.Result, Stored: c.Stored, Disk: c.Disk, Weight: int64(c.Weight),
 		Networks: names(c.Networks), Hosts: names(c.Hosts), Registries: names(c.Registries), Capabilities: names(c.Capabilities),
-		Isolation: c.Isolation}
+		Isolation: c.Isolation, Audiences: names(c.Audiences)}
 }
 
 func toCeilings(m *ecsv1.Ceilings) access.Ceilings {
@@ -70,6 +70,7 @@ func toCeilings(m *ecsv1.Ceilings) access.Ceilings {
 	return access.Ceilings{Running: int(m.GetRunning()), MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), Run: time.Duration(m.GetRun()), Result: m.GetResult(), Stored: m.GetStored(), Disk: m.GetDisk(), Weight: int(m.GetWeight()),
 		Networks: names(m.GetNetworks()), Hosts: names(m.GetHosts()), Registries: names(m.GetRegistries()),
 		Capabilities: names(m.GetCapabilities()),
+		Audiences:    names(m.GetAudiences()),
 		Isolation:    m.GetIsolation()}
 }
 

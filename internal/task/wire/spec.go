@@ -83,6 +83,7 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		StoredSecrets:         each(s.StoredSecrets, fromSecretUse),
 		HeaderRules:           FromHeaderRules(s.HeaderRules),
 		Authority:             string(s.Authority),
+		Identities:            each(s.Identities, fromIdentity),
 		PausedTimeout:         int64(s.Timeouts.Paused),
 		ImageSaved:            s.Stored.Saved,
 		ImageNeedsHoles:       s.Stored.NeedsHoles,
@@ -173,6 +174,7 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		StoredSecrets:   each(m.GetStoredSecrets(), toSecretUse),
 		HeaderRules:     ToHeaderRules(m.GetHeaderRules()),
 		Authority:       task.ID(m.GetAuthority()),
+		Identities:      each(m.GetIdentities(), toIdentity),
 	}
 	if s.Entrypoint == nil && m.GetHasEntrypoint() {
 		s.Entrypoint = []string{} // removes the image's, unlike nil

@@ -701,6 +701,7 @@ type Spec struct {
 	StoredSecrets         []*SecretUse           `protobuf:"bytes,290,rep,name=stored_secrets,json=storedSecrets,proto3" json:"stored_secrets,omitempty"`              // since log version 9
 	HeaderRules           []*HeaderRule          `protobuf:"bytes,291,rep,name=header_rules,json=headerRules,proto3" json:"header_rules,omitempty"`                    // since log version 9
 	Authority             string                 `protobuf:"bytes,292,opt,name=authority,proto3" json:"authority,omitempty"`                                           // since log version 9
+	Identities            []*Identity            `protobuf:"bytes,380,rep,name=identities,proto3" json:"identities,omitempty"`                                         // since log version 10
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1265,6 +1266,13 @@ func (x *Spec) GetAuthority() string {
 		return x.Authority
 	}
 	return ""
+}
+
+func (x *Spec) GetIdentities() []*Identity {
+	if x != nil {
+		return x.Identities
+	}
+	return nil
 }
 
 // SecretUse gives a task a stored secret; see task.SecretUse.
@@ -3414,6 +3422,7 @@ type Command struct {
 	//	*Command_AdoptSchedule
 	//	*Command_UpdateBatch
 	//	*Command_SetPools
+	//	*Command_RotateSigningKey
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -4150,6 +4159,15 @@ func (x *Command) GetSetPools() *SetPools {
 	return nil
 }
 
+func (x *Command) GetRotateSigningKey() *RotateSigningKey {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RotateSigningKey); ok {
+			return x.RotateSigningKey
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -4465,6 +4483,10 @@ type Command_SetPools struct {
 	SetPools *SetPools `protobuf:"bytes,360,opt,name=set_pools,json=setPools,proto3,oneof"` // since log version 10
 }
 
+type Command_RotateSigningKey struct {
+	RotateSigningKey *RotateSigningKey `protobuf:"bytes,380,opt,name=rotate_signing_key,json=rotateSigningKey,proto3,oneof"` // since log version 10
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -4616,6 +4638,8 @@ func (*Command_AdoptSchedule) isCommand_Kind() {}
 func (*Command_UpdateBatch) isCommand_Kind() {}
 
 func (*Command_SetPools) isCommand_Kind() {}
+
+func (*Command_RotateSigningKey) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -9786,12 +9810,13 @@ type Ceilings struct {
 	Networks      *Names                 `protobuf:"bytes,5,opt,name=networks,proto3" json:"networks,omitempty"`
 	Registries    *Names                 `protobuf:"bytes,6,opt,name=registries,proto3" json:"registries,omitempty"`
 	Capabilities  *Names                 `protobuf:"bytes,7,opt,name=capabilities,proto3" json:"capabilities,omitempty"`
-	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"`       // in the fair order; 0 is 1
-	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"`       // since log version 7: bytes that a task keeps of each stream, and of its files
-	Stored        int64                  `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`      // since log version 8: bytes that all tasks and batches keep together
-	Hosts         *Names                 `protobuf:"bytes,11,opt,name=hosts,proto3" json:"hosts,omitempty"`         // since log version 8
-	Disk          int64                  `protobuf:"varint,12,opt,name=disk,proto3" json:"disk,omitempty"`          // since log version 9: bytes that one task may write
-	Isolation     string                 `protobuf:"bytes,13,opt,name=isolation,proto3" json:"isolation,omitempty"` // since log version 10: that all tasks get; empty: each task chooses
+	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"`        // in the fair order; 0 is 1
+	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"`        // since log version 7: bytes that a task keeps of each stream, and of its files
+	Stored        int64                  `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"`       // since log version 8: bytes that all tasks and batches keep together
+	Hosts         *Names                 `protobuf:"bytes,11,opt,name=hosts,proto3" json:"hosts,omitempty"`          // since log version 8
+	Disk          int64                  `protobuf:"varint,12,opt,name=disk,proto3" json:"disk,omitempty"`           // since log version 9: bytes that one task may write
+	Isolation     string                 `protobuf:"bytes,13,opt,name=isolation,proto3" json:"isolation,omitempty"`  // since log version 10: that all tasks get; empty: each task chooses
+	Audiences     *Names                 `protobuf:"bytes,380,opt,name=audiences,proto3" json:"audiences,omitempty"` // since log version 10: of identity tokens
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9915,6 +9940,13 @@ func (x *Ceilings) GetIsolation() string {
 		return x.Isolation
 	}
 	return ""
+}
+
+func (x *Ceilings) GetAudiences() *Names {
+	if x != nil {
+		return x.Audiences
+	}
+	return nil
 }
 
 // Names is a list that may be empty, unlike an absent one.
@@ -10962,6 +10994,7 @@ type SnapshotHeader struct {
 	BackupPending map[string]uint64 `protobuf:"bytes,168,rep,name=backup_pending,json=backupPending,proto3" json:"backup_pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see state.Backups
 	Histories     uint64            `protobuf:"varint,80,opt,name=histories,proto3" json:"histories,omitempty"`                                                                                                         // see state.Snapshot.WriteWithHistory
 	Pools         []*Pool           `protobuf:"bytes,360,rep,name=pools,proto3" json:"pools,omitempty"`
+	SigningKeys   *SigningKeys      `protobuf:"bytes,380,opt,name=signing_keys,json=signingKeys,proto3" json:"signing_keys,omitempty"` // absent: the first key of this incarnation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11209,6 +11242,13 @@ func (x *SnapshotHeader) GetHistories() uint64 {
 func (x *SnapshotHeader) GetPools() []*Pool {
 	if x != nil {
 		return x.Pools
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetSigningKeys() *SigningKeys {
+	if x != nil {
+		return x.SigningKeys
 	}
 	return nil
 }
@@ -13149,6 +13189,7 @@ type ControlMessage struct {
 	//	*ControlMessage_HandedOn
 	//	*ControlMessage_CallOff
 	//	*ControlMessage_Hosts
+	//	*ControlMessage_Identity
 	Kind          isControlMessage_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -13322,6 +13363,15 @@ func (x *ControlMessage) GetHosts() *HostList {
 	return nil
 }
 
+func (x *ControlMessage) GetIdentity() *IdentityFiles {
+	if x != nil {
+		if x, ok := x.Kind.(*ControlMessage_Identity); ok {
+			return x.Identity
+		}
+	}
+	return nil
+}
+
 type isControlMessage_Kind interface {
 	isControlMessage_Kind()
 }
@@ -13378,6 +13428,10 @@ type ControlMessage_Hosts struct {
 	Hosts *HostList `protobuf:"bytes,49,opt,name=hosts,proto3,oneof"`
 }
 
+type ControlMessage_Identity struct {
+	Identity *IdentityFiles `protobuf:"bytes,380,opt,name=identity,proto3,oneof"`
+}
+
 func (*ControlMessage_Welcome) isControlMessage_Kind() {}
 
 func (*ControlMessage_Heartbeat) isControlMessage_Kind() {}
@@ -13403,6 +13457,8 @@ func (*ControlMessage_HandedOn) isControlMessage_Kind() {}
 func (*ControlMessage_CallOff) isControlMessage_Kind() {}
 
 func (*ControlMessage_Hosts) isControlMessage_Kind() {}
+
+func (*ControlMessage_Identity) isControlMessage_Kind() {}
 
 // Grant allows another agent to read one finished attempt's output from this agent, which
 // is leaving.
@@ -13927,13 +13983,14 @@ type Assignment struct {
 	Spec          *Spec                  `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`       // without the encrypted secrets
 	Secrets       *Secrets               `protobuf:"bytes,3,opt,name=secrets,proto3" json:"secrets,omitempty"` // decrypted
 	Cid           string                 `protobuf:"bytes,4,opt,name=cid,proto3" json:"cid,omitempty"`
-	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`                                   // permission to use an image is stored per owner
-	Trace         string                 `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`                                   // W3C traceparent
-	ObjectStore   string                 `protobuf:"bytes,7,opt,name=object_store,json=objectStore,proto3" json:"object_store,omitempty"`    // the URL of the store for the result; empty: the agent keeps the result itself
-	ObjectFolder  string                 `protobuf:"bytes,8,opt,name=object_folder,json=objectFolder,proto3" json:"object_folder,omitempty"` // the task's folder in that store
-	Paced         bool                   `protobuf:"varint,9,opt,name=paced,proto3" json:"paced,omitempty"`                                  // its batch has a rate, so the agent calls AwaitTurn before it starts the program
-	ImageKey      string                 `protobuf:"bytes,10,opt,name=image_key,json=imageKey,proto3" json:"image_key,omitempty"`            // with which the agent fetches a stored image; see task.ImageKey
-	Headers       *Headers               `protobuf:"bytes,11,opt,name=headers,proto3" json:"headers,omitempty"`                              // set if the spec has an authority
+	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`                                                                                                                  // permission to use an image is stored per owner
+	Trace         string                 `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`                                                                                                                  // W3C traceparent
+	ObjectStore   string                 `protobuf:"bytes,7,opt,name=object_store,json=objectStore,proto3" json:"object_store,omitempty"`                                                                                   // the URL of the store for the result; empty: the agent keeps the result itself
+	ObjectFolder  string                 `protobuf:"bytes,8,opt,name=object_folder,json=objectFolder,proto3" json:"object_folder,omitempty"`                                                                                // the task's folder in that store
+	Paced         bool                   `protobuf:"varint,9,opt,name=paced,proto3" json:"paced,omitempty"`                                                                                                                 // its batch has a rate, so the agent calls AwaitTurn before it starts the program
+	ImageKey      string                 `protobuf:"bytes,10,opt,name=image_key,json=imageKey,proto3" json:"image_key,omitempty"`                                                                                           // with which the agent fetches a stored image; see task.ImageKey
+	Headers       *Headers               `protobuf:"bytes,11,opt,name=headers,proto3" json:"headers,omitempty"`                                                                                                             // set if the spec has an authority
+	IdentityFiles map[string]string      `protobuf:"bytes,380,rep,name=identity_files,json=identityFiles,proto3" json:"identity_files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see task.IdentityFiles
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14041,6 +14098,13 @@ func (x *Assignment) GetImageKey() string {
 func (x *Assignment) GetHeaders() *Headers {
 	if x != nil {
 		return x.Headers
+	}
+	return nil
+}
+
+func (x *Assignment) GetIdentityFiles() map[string]string {
+	if x != nil {
+		return x.IdentityFiles
 	}
 	return nil
 }
@@ -14353,6 +14417,327 @@ func (x *HostList) GetHeaders() *Headers {
 	return nil
 }
 
+// IdentityFiles replaces the files with the identity tokens of an attempt.
+type IdentityFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Files         map[string]string      `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see task.IdentityFiles
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentityFiles) Reset() {
+	*x = IdentityFiles{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentityFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentityFiles) ProtoMessage() {}
+
+func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentityFiles.ProtoReflect.Descriptor instead.
+func (*IdentityFiles) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+}
+
+func (x *IdentityFiles) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *IdentityFiles) GetFiles() map[string]string {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+// Identity is task.Identity.
+type Identity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Audience      string                 `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
+	TokenUrl      string                 `protobuf:"bytes,3,opt,name=token_url,json=tokenUrl,proto3" json:"token_url,omitempty"`
+	HeadersOnly   bool                   `protobuf:"varint,4,opt,name=headers_only,json=headersOnly,proto3" json:"headers_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Identity) Reset() {
+	*x = Identity{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Identity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Identity) ProtoMessage() {}
+
+func (x *Identity) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Identity.ProtoReflect.Descriptor instead.
+func (*Identity) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *Identity) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Identity) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *Identity) GetTokenUrl() string {
+	if x != nil {
+		return x.TokenUrl
+	}
+	return ""
+}
+
+func (x *Identity) GetHeadersOnly() bool {
+	if x != nil {
+		return x.HeadersOnly
+	}
+	return false
+}
+
+// SigningKeys is state.SigningKeys.
+type SigningKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Current       string                 `protobuf:"bytes,1,opt,name=current,proto3" json:"current,omitempty"`
+	Next          string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	Retired       []*RetiredKey          `protobuf:"bytes,3,rep,name=retired,proto3" json:"retired,omitempty"`
+	Recovery      string                 `protobuf:"bytes,4,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	Index         uint64                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
+	Confirmed     bool                   `protobuf:"varint,6,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SigningKeys) Reset() {
+	*x = SigningKeys{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SigningKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SigningKeys) ProtoMessage() {}
+
+func (x *SigningKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SigningKeys.ProtoReflect.Descriptor instead.
+func (*SigningKeys) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *SigningKeys) GetCurrent() string {
+	if x != nil {
+		return x.Current
+	}
+	return ""
+}
+
+func (x *SigningKeys) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
+func (x *SigningKeys) GetRetired() []*RetiredKey {
+	if x != nil {
+		return x.Retired
+	}
+	return nil
+}
+
+func (x *SigningKeys) GetRecovery() string {
+	if x != nil {
+		return x.Recovery
+	}
+	return ""
+}
+
+func (x *SigningKeys) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SigningKeys) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+// RetiredKey is state.RetiredKey.
+type RetiredKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seed          string                 `protobuf:"bytes,1,opt,name=seed,proto3" json:"seed,omitempty"`
+	Until         int64                  `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetiredKey) Reset() {
+	*x = RetiredKey{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetiredKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetiredKey) ProtoMessage() {}
+
+func (x *RetiredKey) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetiredKey.ProtoReflect.Descriptor instead.
+func (*RetiredKey) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+}
+
+func (x *RetiredKey) GetSeed() string {
+	if x != nil {
+		return x.Seed
+	}
+	return ""
+}
+
+func (x *RetiredKey) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+// RotateSigningKey is state.RotateSigningKey.
+type RotateSigningKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Begin         string                 `protobuf:"bytes,1,opt,name=begin,proto3" json:"begin,omitempty"`
+	Finish        int64                  `protobuf:"varint,2,opt,name=finish,proto3" json:"finish,omitempty"` // in nanoseconds
+	Revoke        bool                   `protobuf:"varint,3,opt,name=revoke,proto3" json:"revoke,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateSigningKey) Reset() {
+	*x = RotateSigningKey{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateSigningKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateSigningKey) ProtoMessage() {}
+
+func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateSigningKey.ProtoReflect.Descriptor instead.
+func (*RotateSigningKey) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+}
+
+func (x *RotateSigningKey) GetBegin() string {
+	if x != nil {
+		return x.Begin
+	}
+	return ""
+}
+
+func (x *RotateSigningKey) GetFinish() int64 {
+	if x != nil {
+		return x.Finish
+	}
+	return 0
+}
+
+func (x *RotateSigningKey) GetRevoke() bool {
+	if x != nil {
+		return x.Revoke
+	}
+	return false
+}
+
 // StatusAnswer acknowledges a status: it was committed, or it was stale and must not be
 // repeated.
 type StatusAnswer struct {
@@ -14366,7 +14751,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14378,7 +14763,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14391,7 +14776,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -14426,7 +14811,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14438,7 +14823,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14451,7 +14836,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Redirect) GetId() string {
@@ -14482,7 +14867,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14494,7 +14879,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14507,7 +14892,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -14545,7 +14930,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14557,7 +14942,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14570,7 +14955,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -14628,7 +15013,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14640,7 +15025,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14653,7 +15038,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -14703,7 +15088,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14715,7 +15100,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14728,7 +15113,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -14760,7 +15145,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14772,7 +15157,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14785,7 +15170,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 type FilesUnavailableAnswer struct {
@@ -14796,7 +15181,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14808,7 +15193,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14821,7 +15206,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -14836,7 +15221,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14848,7 +15233,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14861,7 +15246,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -14906,7 +15291,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14918,7 +15303,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14931,7 +15316,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -15017,7 +15402,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15029,7 +15414,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15042,7 +15427,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -15076,7 +15461,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15088,7 +15473,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15101,7 +15486,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -15130,7 +15515,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15142,7 +15527,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15155,7 +15540,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -15183,7 +15568,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15195,7 +15580,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15208,7 +15593,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -15227,7 +15612,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15239,7 +15624,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15252,7 +15637,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -15277,7 +15662,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15289,7 +15674,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15302,7 +15687,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -15364,7 +15749,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15376,7 +15761,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15389,7 +15774,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -15413,7 +15798,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15425,7 +15810,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15438,7 +15823,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -15495,7 +15880,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15507,7 +15892,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15520,7 +15905,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Refusal) GetCode() string {
@@ -15552,7 +15937,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15564,7 +15949,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15577,7 +15962,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 type ReadIndexAnswer struct {
@@ -15590,7 +15975,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15602,7 +15987,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15615,7 +16000,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -15642,7 +16027,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15654,7 +16039,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15667,7 +16052,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -15688,7 +16073,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15700,7 +16085,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15713,7 +16098,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -15747,7 +16132,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15759,7 +16144,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15772,7 +16157,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -15793,7 +16178,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15805,7 +16190,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15818,7 +16203,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -15855,7 +16240,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15867,7 +16252,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15880,7 +16265,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -15921,7 +16306,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15933,7 +16318,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15946,7 +16331,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -16010,7 +16395,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16022,7 +16407,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16035,7 +16420,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -16082,7 +16467,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16094,7 +16479,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16107,7 +16492,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -16148,7 +16533,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16160,7 +16545,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16173,7 +16558,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -16200,7 +16585,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16212,7 +16597,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16225,7 +16610,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 type UpgradeAnswer struct {
@@ -16238,7 +16623,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16250,7 +16635,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16263,7 +16648,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -16289,7 +16674,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16301,7 +16686,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16314,7 +16699,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 type GoAnswer struct {
@@ -16326,7 +16711,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16338,7 +16723,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16351,7 +16736,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -16372,7 +16757,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16384,7 +16769,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16397,7 +16782,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -16423,7 +16808,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16435,7 +16820,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16448,7 +16833,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -16473,7 +16858,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16485,7 +16870,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16498,7 +16883,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -16551,7 +16936,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16563,7 +16948,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16576,7 +16961,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -16588,7 +16973,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16600,7 +16985,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16613,7 +16998,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 type DownloadsAnswer struct {
@@ -16625,7 +17010,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16637,7 +17022,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16650,7 +17035,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -16672,7 +17057,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16684,7 +17069,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16697,7 +17082,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -16731,7 +17116,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16743,7 +17128,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16756,7 +17141,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -16775,7 +17160,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16787,7 +17172,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16800,7 +17185,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -16829,7 +17214,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16841,7 +17226,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16854,7 +17239,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -16932,7 +17317,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16944,7 +17329,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16957,7 +17342,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -16994,7 +17379,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17006,7 +17391,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17019,7 +17404,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -17061,7 +17446,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17073,7 +17458,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17086,7 +17471,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -17120,7 +17505,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17132,7 +17517,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17145,7 +17530,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -17165,7 +17550,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17177,7 +17562,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17190,7 +17575,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -17216,7 +17601,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17228,7 +17613,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17241,7 +17626,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -17258,7 +17643,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17270,7 +17655,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17283,7 +17668,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -17325,7 +17710,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17337,7 +17722,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17350,7 +17735,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -17373,7 +17758,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17385,7 +17770,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17398,7 +17783,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -17432,7 +17817,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17444,7 +17829,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17457,7 +17842,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -17475,7 +17860,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17487,7 +17872,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17500,7 +17885,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -17528,7 +17913,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17540,7 +17925,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17553,7 +17938,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Blob) GetId() string {
@@ -17689,7 +18074,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17701,7 +18086,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17714,7 +18099,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *Backup) GetId() string {
@@ -17805,7 +18190,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17817,7 +18202,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17830,7 +18215,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -17869,7 +18254,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17881,7 +18266,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17894,7 +18279,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -17950,7 +18335,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17962,7 +18347,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17975,7 +18360,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -18008,7 +18393,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18020,7 +18405,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18033,7 +18418,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -18099,7 +18484,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18111,7 +18496,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18124,7 +18509,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -18184,7 +18569,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18196,7 +18581,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18209,7 +18594,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *Build) GetOwner() string {
@@ -18313,7 +18698,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18325,7 +18710,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18338,7 +18723,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -18368,7 +18753,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18380,7 +18765,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18393,7 +18778,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -18444,7 +18829,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18456,7 +18841,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18469,7 +18854,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -18520,7 +18905,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18532,7 +18917,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18545,7 +18930,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -18597,7 +18982,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18609,7 +18994,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18622,7 +19007,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -18672,7 +19057,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18684,7 +19069,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18697,7 +19082,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -18731,7 +19116,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18743,7 +19128,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18756,7 +19141,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -18776,7 +19161,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18788,7 +19173,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18801,7 +19186,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -18822,7 +19207,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18834,7 +19219,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18847,7 +19232,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -18887,7 +19272,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18899,7 +19284,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18912,7 +19297,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -18988,7 +19373,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19000,7 +19385,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19013,7 +19398,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -19039,7 +19424,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19051,7 +19436,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19064,7 +19449,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -19117,7 +19502,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19129,7 +19514,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19142,7 +19527,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *SavedBase) GetId() string {
@@ -19201,7 +19586,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19213,7 +19598,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19226,7 +19611,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -19274,7 +19659,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19286,7 +19671,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19299,7 +19684,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -19325,7 +19710,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19337,7 +19722,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19350,7 +19735,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -19376,7 +19761,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[245]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19388,7 +19773,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[245]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19401,7 +19786,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -19537,7 +19922,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x92\x14\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xc5\x14\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -19628,7 +20013,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fidle_timeout\x18\x8e\x02 \x01(\x03R\vidleTimeout\x129\n" +
 	"\x0estored_secrets\x18\xa2\x02 \x03(\v2\x11.ecs.v1.SecretUseR\rstoredSecrets\x126\n" +
 	"\fheader_rules\x18\xa3\x02 \x03(\v2\x12.ecs.v1.HeaderRuleR\vheaderRules\x12\x1d\n" +
-	"\tauthority\x18\xa4\x02 \x01(\tR\tauthority\x1a9\n" +
+	"\tauthority\x18\xa4\x02 \x01(\tR\tauthority\x121\n" +
+	"\n" +
+	"identities\x18\xfc\x02 \x03(\v2\x10.ecs.v1.IdentityR\n" +
+	"identities\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Q\n" +
@@ -19842,7 +20230,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xbe!\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x89\"\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -19939,7 +20327,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"noteKeyUse\x12?\n" +
 	"\x0eadopt_schedule\x18\xcd\x02 \x01(\v2\x15.ecs.v1.AdoptScheduleH\x00R\radoptSchedule\x129\n" +
 	"\fupdate_batch\x18\xde\x02 \x01(\v2\x13.ecs.v1.UpdateBatchH\x00R\vupdateBatch\x120\n" +
-	"\tset_pools\x18\xe8\x02 \x01(\v2\x10.ecs.v1.SetPoolsH\x00R\bsetPools\x12\x14\n" +
+	"\tset_pools\x18\xe8\x02 \x01(\v2\x10.ecs.v1.SetPoolsH\x00R\bsetPools\x12I\n" +
+	"\x12rotate_signing_key\x18\xfc\x02 \x01(\v2\x18.ecs.v1.RotateSigningKeyH\x00R\x10rotateSigningKey\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -20384,7 +20773,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fformer_until\x18\xd0\x02 \x01(\x03R\vformerUntil\x12\x19\n" +
 	"\astopped\x18\xd1\x02 \x01(\bR\astopped\x12\x1c\n" +
 	"\tlast_used\x18\xd2\x02 \x01(\x03R\blastUsed\x12)\n" +
-	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\"\x97\x03\n" +
+	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\"\xc5\x03\n" +
 	"\bCeilings\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\x03R\arunning\x12\x1b\n" +
 	"\tmilli_cpu\x18\x02 \x01(\x03R\bmilliCpu\x12\x16\n" +
@@ -20401,7 +20790,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	" \x01(\x03R\x06stored\x12#\n" +
 	"\x05hosts\x18\v \x01(\v2\r.ecs.v1.NamesR\x05hosts\x12\x12\n" +
 	"\x04disk\x18\f \x01(\x03R\x04disk\x12\x1c\n" +
-	"\tisolation\x18\r \x01(\tR\tisolation\"\x1d\n" +
+	"\tisolation\x18\r \x01(\tR\tisolation\x12,\n" +
+	"\taudiences\x18\xfc\x02 \x01(\v2\r.ecs.v1.NamesR\taudiences\"\x1d\n" +
 	"\x05Names\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\xae\x02\n" +
 	"\tJoinToken\x12\x12\n" +
@@ -20488,7 +20878,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0eHistoryFailure\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\tR\x05batch\"\xb6\n" +
+	"\x05batch\x18\x03 \x01(\tR\x05batch\"\xef\n" +
 	"\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
@@ -20526,7 +20916,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tschedules\x18\xac\x02 \x01(\x04R\tschedules\x12Q\n" +
 	"\x0ebackup_pending\x18\xa8\x01 \x03(\v2).ecs.v1.SnapshotHeader.BackupPendingEntryR\rbackupPending\x12\x1c\n" +
 	"\thistories\x18P \x01(\x04R\thistories\x12#\n" +
-	"\x05pools\x18\xe8\x02 \x03(\v2\f.ecs.v1.PoolR\x05pools\x1aL\n" +
+	"\x05pools\x18\xe8\x02 \x03(\v2\f.ecs.v1.PoolR\x05pools\x127\n" +
+	"\fsigning_keys\x18\xfc\x02 \x01(\v2\x13.ecs.v1.SigningKeysR\vsigningKeys\x1aL\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\x05value\x18\x02 \x01(\v2\x0f.ecs.v1.SettingR\x05value:\x028\x01\x1aW\n" +
@@ -20703,7 +21094,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04gone\x18\x04 \x01(\bR\x04gone\x12\x12\n" +
 	"\x04busy\x18\x05 \x01(\bR\x04busy\x12\x14\n" +
 	"\x05proof\x18\x06 \x01(\fR\x05proof\"\t\n" +
-	"\aGoodbye\"\x91\x05\n" +
+	"\aGoodbye\"\xc7\x05\n" +
 	"\x0eControlMessage\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12+\n" +
@@ -20722,7 +21113,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04take\x18. \x01(\v2\f.ecs.v1.TakeH\x00R\x04take\x12/\n" +
 	"\thanded_on\x18/ \x01(\v2\x10.ecs.v1.HandedOnH\x00R\bhandedOn\x12,\n" +
 	"\bcall_off\x180 \x01(\v2\x0f.ecs.v1.CallOffH\x00R\acallOff\x12(\n" +
-	"\x05hosts\x181 \x01(\v2\x10.ecs.v1.HostListH\x00R\x05hostsB\x06\n" +
+	"\x05hosts\x181 \x01(\v2\x10.ecs.v1.HostListH\x00R\x05hosts\x124\n" +
+	"\bidentity\x18\xfc\x02 \x01(\v2\x15.ecs.v1.IdentityFilesH\x00R\bidentityB\x06\n" +
 	"\x04kind\"@\n" +
 	"\x05Grant\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
@@ -20760,7 +21152,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\x12$\n" +
 	"\x06wishes\x18\x03 \x03(\v2\f.ecs.v1.WishR\x06wishes\x12#\n" +
-	"\rqueued_owners\x18\x04 \x03(\tR\fqueuedOwners\"\xe2\x02\n" +
+	"\rqueued_owners\x18\x04 \x03(\tR\fqueuedOwners\"\xf3\x03\n" +
 	"\n" +
 	"Assignment\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12 \n" +
@@ -20774,7 +21166,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05paced\x18\t \x01(\bR\x05paced\x12\x1b\n" +
 	"\timage_key\x18\n" +
 	" \x01(\tR\bimageKey\x12)\n" +
-	"\aheaders\x18\v \x01(\v2\x0f.ecs.v1.HeadersR\aheaders\"2\n" +
+	"\aheaders\x18\v \x01(\v2\x0f.ecs.v1.HeadersR\aheaders\x12M\n" +
+	"\x0eidentity_files\x18\xfc\x02 \x03(\v2%.ecs.v1.Assignment.IdentityFilesEntryR\ridentityFiles\x1a@\n" +
+	"\x12IdentityFilesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"2\n" +
 	"\vTurnRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\f\n" +
 	"\n" +
@@ -20794,7 +21190,34 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
 	"\vallow_hosts\x18\x03 \x03(\tR\n" +
 	"allowHosts\x12)\n" +
-	"\aheaders\x18\x04 \x01(\v2\x0f.ecs.v1.HeadersR\aheaders\"_\n" +
+	"\aheaders\x18\x04 \x01(\v2\x0f.ecs.v1.HeadersR\aheaders\"\xa6\x01\n" +
+	"\rIdentityFiles\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x126\n" +
+	"\x05files\x18\x02 \x03(\v2 .ecs.v1.IdentityFiles.FilesEntryR\x05files\x1a8\n" +
+	"\n" +
+	"FilesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
+	"\bIdentity\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\baudience\x18\x02 \x01(\tR\baudience\x12\x1b\n" +
+	"\ttoken_url\x18\x03 \x01(\tR\btokenUrl\x12!\n" +
+	"\fheaders_only\x18\x04 \x01(\bR\vheadersOnly\"\xb9\x01\n" +
+	"\vSigningKeys\x12\x18\n" +
+	"\acurrent\x18\x01 \x01(\tR\acurrent\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\x12,\n" +
+	"\aretired\x18\x03 \x03(\v2\x12.ecs.v1.RetiredKeyR\aretired\x12\x1a\n" +
+	"\brecovery\x18\x04 \x01(\tR\brecovery\x12\x14\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\x12\x1c\n" +
+	"\tconfirmed\x18\x06 \x01(\bR\tconfirmed\"6\n" +
+	"\n" +
+	"RetiredKey\x12\x12\n" +
+	"\x04seed\x18\x01 \x01(\tR\x04seed\x12\x14\n" +
+	"\x05until\x18\x02 \x01(\x03R\x05until\"X\n" +
+	"\x10RotateSigningKey\x12\x14\n" +
+	"\x05begin\x18\x01 \x01(\tR\x05begin\x12\x16\n" +
+	"\x06finish\x18\x02 \x01(\x03R\x06finish\x12\x16\n" +
+	"\x06revoke\x18\x03 \x01(\bR\x06revoke\"_\n" +
 	"\fStatusAnswer\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\x12\x14\n" +
@@ -21186,7 +21609,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 246)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 253)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -21340,100 +21763,107 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*MoveAnswer)(nil),             // 149: ecs.v1.MoveAnswer
 	(*StopAttempt)(nil),            // 150: ecs.v1.StopAttempt
 	(*HostList)(nil),               // 151: ecs.v1.HostList
-	(*StatusAnswer)(nil),           // 152: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 153: ecs.v1.Redirect
-	(*Refused)(nil),                // 154: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 155: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 156: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 157: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 158: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 159: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 160: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 161: ecs.v1.AttachInput
-	(*InputData)(nil),              // 162: ecs.v1.InputData
-	(*WindowSize)(nil),             // 163: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 164: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 165: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 166: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 167: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 168: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 169: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 170: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 171: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 172: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 173: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 174: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 175: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 176: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 177: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 178: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 179: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 180: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 181: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 182: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 183: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 184: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 185: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 186: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 187: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 188: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 189: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 190: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 191: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 192: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 193: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 194: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 195: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 196: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 197: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 198: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 199: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 200: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 201: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 202: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 203: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 204: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 205: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 206: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 207: ecs.v1.Blob
-	(*Backup)(nil),                 // 208: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 209: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 210: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 211: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 212: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 213: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 214: ecs.v1.Build
-	(*BuildLine)(nil),              // 215: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 216: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 217: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 218: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 219: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 220: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 221: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 222: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 223: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 224: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 225: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 226: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 227: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 228: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 229: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 230: ecs.v1.NetworkAnswer
-	nil,                            // 231: ecs.v1.Spec.LabelsEntry
-	nil,                            // 232: ecs.v1.Headers.ByHostEntry
-	nil,                            // 233: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 234: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 235: ecs.v1.Node.AttributesEntry
-	nil,                            // 236: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 237: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 238: ecs.v1.Pool.AttributesEntry
-	nil,                            // 239: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 240: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 241: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 242: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 243: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 244: ecs.v1.TriesAnswer.TriesEntry
-	(*ImageManifest_Layer)(nil),    // 245: ecs.v1.ImageManifest.Layer
+	(*IdentityFiles)(nil),          // 152: ecs.v1.IdentityFiles
+	(*Identity)(nil),               // 153: ecs.v1.Identity
+	(*SigningKeys)(nil),            // 154: ecs.v1.SigningKeys
+	(*RetiredKey)(nil),             // 155: ecs.v1.RetiredKey
+	(*RotateSigningKey)(nil),       // 156: ecs.v1.RotateSigningKey
+	(*StatusAnswer)(nil),           // 157: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 158: ecs.v1.Redirect
+	(*Refused)(nil),                // 159: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 160: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 161: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 162: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 163: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 164: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 165: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 166: ecs.v1.AttachInput
+	(*InputData)(nil),              // 167: ecs.v1.InputData
+	(*WindowSize)(nil),             // 168: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 169: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 170: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 171: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 172: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 173: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 174: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 175: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 176: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 177: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 178: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 179: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 180: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 181: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 182: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 183: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 184: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 185: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 186: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 187: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 188: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 189: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 190: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 191: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 192: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 193: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 194: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 195: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 196: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 197: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 198: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 199: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 200: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 201: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 202: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 203: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 204: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 205: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 206: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 207: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 208: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 209: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 210: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 211: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 212: ecs.v1.Blob
+	(*Backup)(nil),                 // 213: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 214: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 215: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 216: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 217: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 218: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 219: ecs.v1.Build
+	(*BuildLine)(nil),              // 220: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 221: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 222: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 223: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 224: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 225: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 226: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 227: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 228: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 229: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 230: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 231: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 232: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 233: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 234: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 235: ecs.v1.NetworkAnswer
+	nil,                            // 236: ecs.v1.Spec.LabelsEntry
+	nil,                            // 237: ecs.v1.Headers.ByHostEntry
+	nil,                            // 238: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 239: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 240: ecs.v1.Node.AttributesEntry
+	nil,                            // 241: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 242: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 243: ecs.v1.Pool.AttributesEntry
+	nil,                            // 244: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 245: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 246: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 247: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 248: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 249: ecs.v1.TriesAnswer.TriesEntry
+	nil,                            // 250: ecs.v1.Assignment.IdentityFilesEntry
+	nil,                            // 251: ecs.v1.IdentityFiles.FilesEntry
+	(*ImageManifest_Layer)(nil),    // 252: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -21444,291 +21874,300 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	231, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	236, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	163, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	168, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	232, // 15: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	233, // 16: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	234, // 17: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
-	9,   // 18: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
-	17,  // 19: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
-	23,  // 20: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
-	23,  // 21: ecs.v1.AttemptOutput.stderr:type_name -> ecs.v1.Stream
-	23,  // 22: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
-	23,  // 23: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
-	21,  // 24: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
-	20,  // 25: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
-	19,  // 26: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
-	22,  // 27: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	235, // 28: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
-	26,  // 29: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
-	28,  // 30: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
-	30,  // 31: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
-	31,  // 32: ecs.v1.Command.register:type_name -> ecs.v1.Register
-	33,  // 33: ecs.v1.Command.place:type_name -> ecs.v1.Place
-	35,  // 34: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
-	36,  // 35: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
-	37,  // 36: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
-	49,  // 37: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
-	50,  // 38: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
-	51,  // 39: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
-	52,  // 40: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
-	53,  // 41: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
-	54,  // 42: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	70,  // 43: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	72,  // 44: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	73,  // 45: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	87,  // 46: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	88,  // 47: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	93,  // 48: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	94,  // 49: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	95,  // 50: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	75,  // 51: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	96,  // 52: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	97,  // 53: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	98,  // 54: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	123, // 55: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
-	29,  // 56: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	89,  // 57: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	64,  // 58: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	65,  // 59: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	67,  // 60: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	69,  // 61: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
-	40,  // 62: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	77,  // 63: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	78,  // 64: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	79,  // 65: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	82,  // 66: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	84,  // 67: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	58,  // 68: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
-	59,  // 69: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	207, // 70: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	207, // 71: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	211, // 72: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	212, // 73: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	212, // 74: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	219, // 75: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
-	42,  // 76: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
-	43,  // 77: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
-	44,  // 78: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
-	45,  // 79: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	43,  // 80: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
-	48,  // 81: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
-	38,  // 82: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
-	39,  // 83: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	214, // 84: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	216, // 85: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	217, // 86: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	218, // 87: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
-	41,  // 88: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	208, // 89: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	208, // 90: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	209, // 91: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
-	10,  // 92: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	116, // 93: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	118, // 94: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
-	46,  // 95: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
-	47,  // 96: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	90,  // 97: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	91,  // 98: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	92,  // 99: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	117, // 100: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
-	68,  // 101: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
-	80,  // 102: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
-	0,   // 103: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	25,  // 104: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	32,  // 105: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	34,  // 106: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	32,  // 107: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	32,  // 108: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	18,  // 109: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	24,  // 110: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	32,  // 111: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	32,  // 112: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	6,   // 113: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	32,  // 114: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	32,  // 115: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	32,  // 116: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	32,  // 117: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	25,  // 118: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 119: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	15,  // 120: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 121: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	113, // 122: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	56,  // 123: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	56,  // 124: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	56,  // 125: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	62,  // 126: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	236, // 127: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	55,  // 128: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	60,  // 129: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	66,  // 130: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	71,  // 131: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	74,  // 132: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	76,  // 133: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	237, // 134: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	11,  // 135: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	81,  // 136: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
-	238, // 137: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
-	239, // 138: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	85,  // 139: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	240, // 140: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	102, // 141: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	102, // 142: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	105, // 143: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	107, // 144: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	99,  // 145: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	99,  // 146: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	99,  // 147: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	103, // 148: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	104, // 149: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	104, // 150: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	104, // 151: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	104, // 152: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	106, // 153: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	112, // 154: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	25,  // 155: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 156: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	54,  // 157: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	102, // 158: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	105, // 159: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	107, // 160: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	120, // 161: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	100, // 162: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	101, // 163: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	55,  // 164: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	60,  // 165: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	63,  // 166: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	86,  // 167: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	57,  // 168: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	56,  // 169: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	207, // 170: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	212, // 171: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	219, // 172: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	214, // 173: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	208, // 174: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	210, // 175: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	9,   // 176: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	114, // 177: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	109, // 178: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	110, // 179: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	111, // 180: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	79,  // 181: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	241, // 182: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	242, // 183: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	243, // 184: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	81,  // 185: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
-	115, // 186: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	122, // 187: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	115, // 188: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 189: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	121, // 190: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	122, // 191: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	115, // 192: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	121, // 193: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	244, // 194: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	170, // 195: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	129, // 196: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	130, // 197: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	132, // 198: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	135, // 199: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	133, // 200: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	134, // 201: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	25,  // 202: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	32,  // 203: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	32,  // 204: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	151, // 205: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	131, // 206: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	32,  // 207: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	18,  // 208: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	24,  // 209: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	32,  // 210: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	143, // 211: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	144, // 212: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	145, // 213: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	150, // 214: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	152, // 215: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	153, // 216: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	154, // 217: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	142, // 218: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	137, // 219: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	138, // 220: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	141, // 221: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	139, // 222: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	151, // 223: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	32,  // 224: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	32,  // 225: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	140, // 226: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	140, // 227: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	140, // 228: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	32,  // 229: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	32,  // 230: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	54,  // 231: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	32,  // 232: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 233: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 234: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 235: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	32,  // 236: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	32,  // 237: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	32,  // 238: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	32,  // 239: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 240: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	32,  // 241: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	32,  // 242: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	32,  // 243: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	32,  // 244: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	32,  // 245: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	162, // 246: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	163, // 247: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	28,  // 248: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	167, // 249: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 250: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	25,  // 251: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	170, // 252: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	28,  // 253: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 254: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	25,  // 255: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	170, // 256: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 257: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 258: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	177, // 259: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	170, // 260: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 261: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 262: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 263: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	170, // 264: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	192, // 265: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	32,  // 266: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	32,  // 267: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	195, // 268: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	32,  // 269: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	196, // 270: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	170, // 271: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	107, // 272: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	170, // 273: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	32,  // 274: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	213, // 275: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	213, // 276: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	215, // 277: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	215, // 278: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	245, // 279: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	32,  // 280: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	227, // 281: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	32,  // 282: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	19,  // 283: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 284: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	83,  // 285: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	85,  // 286: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	126, // 287: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	288, // [288:288] is the sub-list for method output_type
-	288, // [288:288] is the sub-list for method input_type
-	288, // [288:288] is the sub-list for extension type_name
-	288, // [288:288] is the sub-list for extension extendee
-	0,   // [0:288] is the sub-list for field type_name
+	153, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
+	237, // 16: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	238, // 17: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	239, // 18: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	9,   // 19: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
+	17,  // 20: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
+	23,  // 21: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
+	23,  // 22: ecs.v1.AttemptOutput.stderr:type_name -> ecs.v1.Stream
+	23,  // 23: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
+	23,  // 24: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
+	21,  // 25: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
+	20,  // 26: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
+	19,  // 27: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
+	22,  // 28: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
+	240, // 29: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	26,  // 30: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
+	28,  // 31: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
+	30,  // 32: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
+	31,  // 33: ecs.v1.Command.register:type_name -> ecs.v1.Register
+	33,  // 34: ecs.v1.Command.place:type_name -> ecs.v1.Place
+	35,  // 35: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
+	36,  // 36: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
+	37,  // 37: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
+	49,  // 38: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
+	50,  // 39: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
+	51,  // 40: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
+	52,  // 41: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
+	53,  // 42: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
+	54,  // 43: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
+	70,  // 44: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	72,  // 45: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	73,  // 46: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	87,  // 47: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	88,  // 48: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	93,  // 49: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	94,  // 50: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	95,  // 51: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	75,  // 52: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	96,  // 53: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	97,  // 54: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	98,  // 55: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	123, // 56: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	29,  // 57: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
+	89,  // 58: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	64,  // 59: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	65,  // 60: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	67,  // 61: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	69,  // 62: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	40,  // 63: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
+	77,  // 64: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	78,  // 65: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	79,  // 66: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	82,  // 67: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	84,  // 68: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	58,  // 69: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	59,  // 70: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	212, // 71: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	212, // 72: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	216, // 73: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	217, // 74: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	217, // 75: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	224, // 76: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	42,  // 77: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
+	43,  // 78: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
+	44,  // 79: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
+	45,  // 80: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
+	43,  // 81: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
+	48,  // 82: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
+	38,  // 83: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
+	39,  // 84: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
+	219, // 85: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	221, // 86: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	222, // 87: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	223, // 88: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	41,  // 89: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
+	213, // 90: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	213, // 91: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	214, // 92: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	10,  // 93: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
+	116, // 94: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	118, // 95: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	46,  // 96: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
+	47,  // 97: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
+	90,  // 98: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	91,  // 99: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	92,  // 100: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	117, // 101: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	68,  // 102: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
+	80,  // 103: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
+	156, // 104: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
+	0,   // 105: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	25,  // 106: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	32,  // 107: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	34,  // 108: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	32,  // 109: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	32,  // 110: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	18,  // 111: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	24,  // 112: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	32,  // 113: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	32,  // 114: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	6,   // 115: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	32,  // 116: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	32,  // 117: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	32,  // 118: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	32,  // 119: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	25,  // 120: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 121: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	15,  // 122: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 123: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	113, // 124: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	56,  // 125: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	56,  // 126: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	56,  // 127: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	62,  // 128: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	241, // 129: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	55,  // 130: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	60,  // 131: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	66,  // 132: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	71,  // 133: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	74,  // 134: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	76,  // 135: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	242, // 136: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	11,  // 137: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	81,  // 138: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
+	243, // 139: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
+	244, // 140: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	85,  // 141: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	245, // 142: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	102, // 143: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	102, // 144: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	105, // 145: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	107, // 146: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	99,  // 147: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	99,  // 148: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	99,  // 149: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	103, // 150: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	104, // 151: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	104, // 152: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	104, // 153: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	104, // 154: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	104, // 155: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
+	106, // 156: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	112, // 157: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	25,  // 158: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 159: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	54,  // 160: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	102, // 161: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	105, // 162: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	107, // 163: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	120, // 164: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	100, // 165: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	101, // 166: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	55,  // 167: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	60,  // 168: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	63,  // 169: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	86,  // 170: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	57,  // 171: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	56,  // 172: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	212, // 173: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	217, // 174: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	224, // 175: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	219, // 176: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	213, // 177: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	215, // 178: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	9,   // 179: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	114, // 180: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	109, // 181: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	110, // 182: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	111, // 183: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	79,  // 184: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	246, // 185: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	247, // 186: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	248, // 187: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	81,  // 188: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
+	154, // 189: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
+	115, // 190: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	122, // 191: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	115, // 192: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 193: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	121, // 194: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	122, // 195: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	115, // 196: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	121, // 197: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	249, // 198: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	175, // 199: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 200: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	130, // 201: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	132, // 202: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	135, // 203: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	133, // 204: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	134, // 205: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	25,  // 206: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	32,  // 207: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	32,  // 208: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	151, // 209: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	131, // 210: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	32,  // 211: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	18,  // 212: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	24,  // 213: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	32,  // 214: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	143, // 215: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	144, // 216: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	145, // 217: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	150, // 218: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	157, // 219: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	158, // 220: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	159, // 221: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	142, // 222: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	137, // 223: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	138, // 224: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	141, // 225: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	139, // 226: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	151, // 227: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	152, // 228: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
+	32,  // 229: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	32,  // 230: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	140, // 231: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	140, // 232: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	140, // 233: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	32,  // 234: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	32,  // 235: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	54,  // 236: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	32,  // 237: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 238: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 239: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 240: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	250, // 241: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
+	32,  // 242: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	32,  // 243: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	32,  // 244: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	32,  // 245: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 246: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	32,  // 247: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
+	251, // 248: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
+	155, // 249: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
+	32,  // 250: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	32,  // 251: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	32,  // 252: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	32,  // 253: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	32,  // 254: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	167, // 255: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	168, // 256: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	28,  // 257: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	172, // 258: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 259: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	25,  // 260: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	175, // 261: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	28,  // 262: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 263: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	25,  // 264: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	175, // 265: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 266: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 267: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 268: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	175, // 269: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 270: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 271: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 272: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	175, // 273: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	197, // 274: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	32,  // 275: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	32,  // 276: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	200, // 277: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	32,  // 278: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	201, // 279: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	175, // 280: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	107, // 281: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	175, // 282: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	32,  // 283: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	218, // 284: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	218, // 285: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	220, // 286: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	220, // 287: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	252, // 288: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	32,  // 289: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	232, // 290: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	32,  // 291: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	19,  // 292: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 293: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	83,  // 294: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	85,  // 295: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	126, // 296: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	297, // [297:297] is the sub-list for method output_type
+	297, // [297:297] is the sub-list for method input_type
+	297, // [297:297] is the sub-list for extension type_name
+	297, // [297:297] is the sub-list for extension extendee
+	0,   // [0:297] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -21814,6 +22253,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_AdoptSchedule)(nil),
 		(*Command_UpdateBatch)(nil),
 		(*Command_SetPools)(nil),
+		(*Command_RotateSigningKey)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[68].OneofWrappers = []any{}
 	file_ecs_v1_ecs_proto_msgTypes[108].OneofWrappers = []any{
@@ -21867,9 +22307,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 		(*ControlMessage_Hosts)(nil),
+		(*ControlMessage_Identity)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[154].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[161].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[159].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[166].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -21880,7 +22321,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   246,
+			NumMessages:   253,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

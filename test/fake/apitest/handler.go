@@ -14,6 +14,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/batch/schedule"
 	"ecs/control/cluster/settings"
+	"ecs/control/identity"
 	"ecs/control/intake"
 	"ecs/control/limit"
 	"ecs/control/sandbox"
@@ -100,6 +101,7 @@ func NewHandler(c Config) *Handler {
 		Stopping: stopping, Log: c.Log}
 	s.Admission = &intake.Admission{State: s.State, Tasks: c.Tasks, Batches: c.Batches, Sealer: c.Sealer, Objects: c.Objects,
 		Policy: c.Policy, CaughtUp: c.CaughtUp, NewID: c.NewID, Now: c.Now}
+	s.Issuer = identity.NewIssuer(c.Sealer, func() identity.Settings { return c.Policy().Identity })
 	s.Schedules = &schedule.Service{State: c.Backend, Admission: s.Admission, Keys: c.Auth, Now: c.Now, Log: c.Log}
 	s.Sandboxes = sandbox.New(sandbox.Config{State: s.State, Change: c.Change, Admission: s.Admission, Tasks: c.Tasks, Images: c.StoredImages,
 		Agents: fakes, Saves: c.Saves, Limits: cmp.Or(c.CallLimits, tunnel.DefaultLimits), Memory: s.Memory, Log: c.Log})

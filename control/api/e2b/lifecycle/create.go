@@ -83,6 +83,7 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 		return req, 0, err
 	}
 	req.HeaderRules = spec.Headers
+	req.Spec.Identities = spec.Identities
 	timeout, req.Spec.Timeouts.Total, err = h.lifetime(r, spec.Timeout)
 	return req, timeout, err
 }

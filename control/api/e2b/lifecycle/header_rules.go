@@ -108,11 +108,13 @@ func parseHeaderRule(host, header, value string) (codec.HeaderRule, error) {
 		inside, text, closed := strings.Cut(part, "}")
 		name, isSecret := strings.CutPrefix(inside, "secrets.")
 		name = strings.TrimSpace(name)
+		token, isToken := strings.CutPrefix(inside, "identity.tokens.")
 		switch err := secretform.CheckName(name); {
-		case strings.HasPrefix(inside, "identity."):
-			return rule, e2b.Unsupported(e2b.LackingMembers["iam"])
+		case closed && isToken && task.CheckIdentityName(token) == nil:
+			name = task.TokenReference(token)
 		case !closed || !isSecret:
-			return rule, e2b.Invalid("the header %s for %s has an unknown or incomplete placeholder; write ${e2b.secrets.NAME}, as Secret.fill does", header, host)
+			return rule, e2b.Invalid("the header %s for %s has an unknown or incomplete placeholder; write "+
+				"${e2b.secrets.NAME}, as Secret.fill does, or ${e2b.identity.tokens.NAME}", header, host)
 		case err != nil:
 			return rule, e2b.Invalid("the name of the secret in the header %s for %s %v", header, host, err)
 		}

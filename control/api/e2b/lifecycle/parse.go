@@ -11,6 +11,7 @@ import (
 	"ecs/control/api/e2b"
 	"ecs/control/api/e2b/templates"
 	"ecs/control/codec"
+	"ecs/internal/task"
 )
 
 // Spec describes a new sandbox.
@@ -22,8 +23,9 @@ type Spec struct {
 	rules
 
 	// These are left out of the JSON if they are false, so that the idempotency keys of earlier releases still match.
-	AutoPause, AutoResume, KeepMemory bool   `json:",omitzero"`
-	PortHost                          string `json:",omitzero"`
+	AutoPause, AutoResume, KeepMemory bool            `json:",omitzero"`
+	PortHost                          string          `json:",omitzero"`
+	Identities                        []task.Identity `json:",omitzero"`
 	// Public is always left out, because earlier releases accepted and ignored it.
 	Public bool `json:"-"`
 
@@ -57,13 +59,17 @@ func parseWithTimeout(body io.Reader, others map[string]any) (time.Duration, err
 func parseSpec(body io.Reader) (s Spec, err error) {
 	var env map[string]string
 	var autoResume struct{ Enabled bool }
-	var network map[string]json.RawMessage
+	var network, iam map[string]json.RawMessage
 	var secure bool // accepted but ignored, because every sandbox has an access token
 	s.Timeout, err = parseWithTimeout(body, map[string]any{"templateID": &s.Template, "envVars": &env,
 		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure,
-		"autoPause": &s.AutoPause, "autoPauseMemory": &s.KeepMemory, "autoResume": &autoResume, "network": &network})
+		"autoPause": &s.AutoPause, "autoPauseMemory": &s.KeepMemory, "autoResume": &autoResume, "network": &network,
+		"iam": &iam})
 	if err == nil {
 		err = s.readNetwork(network)
+	}
+	if err == nil {
+		s.Identities, err = parseIAM(iam)
 	}
 	if err != nil {
 		return s, err
