@@ -14,6 +14,7 @@ import (
 
 	"ecs/control/api"
 	"ecs/control/auth"
+	"ecs/control/auth/identity"
 	"ecs/control/batch"
 	"ecs/control/batch/schedule"
 	"ecs/control/cluster/ca"
@@ -24,7 +25,6 @@ import (
 	"ecs/control/cluster/settings"
 	"ecs/control/cluster/upgrade"
 	"ecs/control/dispatch"
-	"ecs/control/identity"
 	"ecs/control/intake"
 	"ecs/control/limit"
 	"ecs/control/observe/history"

@@ -24,7 +24,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/control/identity"
+	"ecs/control/auth/identity"
 	"ecs/control/inventory"
 	"ecs/control/state"
 	"ecs/control/store/objects"

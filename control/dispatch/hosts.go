@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"ecs/control/identity"
+	"ecs/control/auth/identity"
 	"ecs/control/state"
 	"ecs/control/store/secrets"
 	"ecs/internal/task"

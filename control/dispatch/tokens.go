@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/identity"
+	"ecs/control/auth/identity"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"

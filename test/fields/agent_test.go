@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"ecs/control/auth/identity"
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/dispatch"
-	"ecs/control/identity"
 	"ecs/control/place"
 	"ecs/control/state"
 	storedsecrets "ecs/control/store/secrets"

@@ -9,8 +9,8 @@ import (
 	"net/http"
 
 	"ecs/control/api/route"
+	"ecs/control/auth/identity"
 	"ecs/control/codec/strictjson"
-	"ecs/control/identity"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"

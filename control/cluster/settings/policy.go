@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"time"
 
+	"ecs/control/auth/identity"
 	"ecs/control/codec"
-	"ecs/control/identity"
 	"ecs/control/limit"
 	"ecs/control/webhook/target"
 	"ecs/internal/portdomain"

@@ -19,8 +19,8 @@ type identityChecks struct {
 func (s *identityChecks) all(cluster *clusterChecks) []Check {
 	return []Check{
 		{"getIdentity", "describe the identity tokens of tasks", s.describe},
-		{"getOpenIDConfiguration", "return the OpenID Connect discovery document", s.discovery},
-		{"getJWKS", "return the keys that verify identity tokens", s.jwks},
+		{api.DiscoveryPath, "return the OpenID Connect discovery document", s.discovery},
+		{api.JWKSPath, "return the keys that verify identity tokens", s.jwks},
 		{"rotateSigningKey", "refuse to rotate the signing key without a step",
 			cluster.refuses(http.MethodPost, "/v2/identity/rotate", "{}")},
 	}
