@@ -68,6 +68,7 @@ func TestPythonClient(t *testing.T) {
 	t.Run("asyncio", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Asyncio.") })
 	t.Run("sandboxes", func(t *testing.T) { unittest(t, nil, "-p", "on_cluster.py", "-k", ".Sandboxes.") })
 	t.Run("pauses", func(t *testing.T) { unittest(t, nil, "-p", "pauses_on_cluster.py") })
+	t.Run("identity", func(t *testing.T) { unittest(t, nil, "-p", "identity_on_cluster.py") })
 	t.Run("code and links", func(t *testing.T) {
 		unittest(t, []string{"ECS_TEST_PYTHON_IMAGE=" + harness.Debian(t)}, "-p", "code_on_cluster.py")
 	})

@@ -46,6 +46,7 @@ from ._errors import (
     WaitTimeout,
 )
 from ._failures import FailureGroup
+from ._identity import Identity, SigningKey
 from ._images import StoredImage
 from ._items import Input, Item
 from ._network import Network, RefusedHost
@@ -87,6 +88,7 @@ __all__ = [
     "FileEntry",
     "FilesIncomplete",
     "Forbidden",
+    "Identity",
     "Input",
     "InvalidRequest",
     "Item",
@@ -112,6 +114,7 @@ __all__ = [
     "Schedule",
     "ScheduleStatus",
     "Secret",
+    "SigningKey",
     "StoredImage",
     "Task",
     "TaskFailed",

@@ -275,6 +275,7 @@ class AsyncClient:
     set_secret = awaitable(Client.set_secret)
     secrets = awaitable(Client.secrets)
     remove_secret = awaitable(Client.remove_secret)
+    identity = awaitable(Client.identity)
     submit_batch = creator(Client.submit_batch, AsyncBatch, abandon)
     set_schedule = creator(Client.set_schedule, AsyncSchedule, lambda _: None)  # a replacement cannot be undone
     schedules = awaitable(Client.schedules)

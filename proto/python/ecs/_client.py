@@ -13,6 +13,7 @@ from ._config import resolve
 from ._endpoint import Request
 from ._errors import OutputIncomplete
 from ._folders import Folders
+from ._identity import Identity, identity_of
 from ._images import StoredImage, stored_image
 from ._items import Input
 from ._map import owned_results
@@ -392,6 +393,13 @@ class Client:
         Only an admin may name another `owner`.
         """
         self._transport.send(Request("DELETE", secret_path(name), {"owner": owner} if owner else {}))
+
+    def identity(self, owner: str | None = None) -> Identity:
+        """Return the issuer, the subject and the public keys of the tokens that the option `identity` gives your tasks.
+
+        Only an admin may name another `owner`.
+        """
+        return identity_of(self._transport.call(Request("GET", "/v2/identity", {"owner": owner} if owner else {})))
 
     def _list(self, path: str, member: str, owner: str | None) -> Iterator[dict[str, Any]]:
         query = {"owner": owner} if owner else {}

@@ -72,6 +72,12 @@ class TaskOptions(TypedDict, total=False):
     name of a variable to the name of a secret. For a secret with hosts, the task also needs a network that reaches
     them.
     """
+    identity: Sequence[str] | Mapping[str, str | None]
+    """The OpenID Connect tokens that the task gets, each in the file `/.ecs/identity/NAME`. Pass a list such as
+    `["google", "vault=https://vault.example.com"]`, or a dictionary from names to audiences. The names "google" and
+    "aws" have a default audience, which None selects, and also set what the libraries of those clouds read.
+    `Client.identity` describes the tokens.
+    """
     stdin: str | bytes
     """The program's standard input. A request may have at most 256 KiB, so send larger input in `files`."""
     exec: bool
@@ -326,6 +332,17 @@ def _secrets(value: Sequence[str] | Mapping[str, str]) -> list[str]:
     return variables(value) if isinstance(value, Mapping) else sorted(strings(value))
 
 
+def _identity(value: Sequence[str] | Mapping[str, str | None]) -> list[str]:
+    if not isinstance(value, Mapping):
+        return sorted(strings(value))  # for the same reason as in _secrets
+    for name, audience in value.items():
+        if not isinstance(name, str) or not (audience is None or isinstance(audience, str)):
+            raise TypeError(f"the token {name!r} needs a string as its name, and a string or None as its audience")
+        if "=" in name:
+            raise ValueError("the name of a token must not contain '='")
+    return sorted(name if audience is None else f"{name}={audience}" for name, audience in value.items())
+
+
 def _dictionary(value: Any) -> dict[str, object]:
     try:
         return dict(value)
@@ -372,6 +389,7 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("workdir", "user"), argument),
     "allow_hosts": host_entries,
     "secrets": _secrets,
+    "identity": _identity,
     "stdin": content,
     "retry": _retry,
     "public_ports": _public_ports,

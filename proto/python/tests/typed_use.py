@@ -44,6 +44,13 @@ async def stored(client: ecs.AsyncClient) -> list[str]:
     return (await client.secrets())[0].hosts
 
 
+async def tokens(client: ecs.AsyncClient) -> str:
+    await client.run("image", identity=["google", "vault=https://vault.example.com"])
+    await client.run("image", identity={"google": None, "vault": "https://vault.example.com"})
+    await client.run("image", identity={"google": True})  # type: ignore[dict-item]
+    return (await client.identity(owner="team:a")).keys[0].jwk["kid"]
+
+
 def wrong(client: ecs.Client) -> None:
     client.find_sandbox("id").run("true", memory="1GiB")  # type: ignore[call-arg]
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]
