@@ -101,6 +101,7 @@ func writeReplay(t *testing.T, name string) string {
 	addKeyLifetimes(m.w)
 	addRevokedLinks(m.w, m.w.submit("linked", func(t *task.Task) { t.Owner = "linker" }).ID)
 	addIsolation(m.w)
+	addIdentities(m.w)
 	m.w.must(state.SetPools{Pools: task.Pools{aPool("large")}})
 	addHeldItems(m.w) // last, because other steps cancel all tasks
 	var log bytes.Buffer

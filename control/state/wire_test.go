@@ -87,6 +87,7 @@ func everyCommand() []state.Command {
 		state.BeginBackup{ID: "b", Kind: state.BackupInStore, Key: "k"},
 		state.AdvanceBackup{ID: "b", Index: 7, Complete: true, Bytes: 9, Missing: true, Checksum: "c"},
 		state.ForgetBackups{IDs: []string{"b"}, Failure: "f", ReleaseResults: true},
+		state.RotateSigningKey{Begin: "seed", Finish: time.Hour, Revoke: true},
 		state.SetPools{Pools: task.Pools{aPool("large"), {Name: task.DefaultPool}}},
 		state.NoteStore{Prepared: "url", Swept: "recovery"},
 		state.ChangeSettings{Set: map[string]string{"a": "1"}, Unset: []string{"b"}, By: "k1"},

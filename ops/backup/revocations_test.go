@@ -142,7 +142,7 @@ func TestARestoreListsWhatToRedo(t *testing.T) {
 	}
 	h.backUp(many...)
 	text := strings.Join(h.restore(h.first, "").DescribeChanges(), "\n")
-	if !strings.Contains(text, "from 2027-01-02 01:00:00 UTC") || !strings.HasSuffix(text, "and 4 more") {
+	if !strings.Contains(text, "from 2027-01-02 01:00:00 UTC") || !strings.Contains(text, "and 4 more\n") {
 		t.Errorf("got %s", text)
 	}
 }

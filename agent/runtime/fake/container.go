@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/runtime"
@@ -22,22 +23,23 @@ var (
 // container is the fake container of one attempt. Code that locks both the engine (e.mu) and the container (mu) must
 // lock the engine first.
 type container struct {
-	e       *Engine
-	number  int64
-	node    string
-	warm    *warmState // warm is nil unless the container was started as a warm container.
-	tok     task.AttemptID
-	spec    task.Spec
-	image   string // image is the id of the container's image.
-	streams [2]*stream
-	input   *input
-	files   files
-	hosts   hostFilter
-	stop    stopSignal
-	used    task.Usage         // used is the program's resource usage. Only the program's goroutine updates it.
-	done    chan struct{}      // done is closed once mu.exit and mu.exitFail are set.
-	life    context.Context    // life is the context in which the program runs.
-	abort   context.CancelFunc // abort cancels life, which ends the program.
+	e        *Engine
+	number   int64
+	node     string
+	warm     *warmState // warm is nil unless the container was started as a warm container.
+	tok      task.AttemptID
+	spec     task.Spec
+	image    string // image is the id of the container's image.
+	streams  [2]*stream
+	input    *input
+	files    files
+	hosts    hostFilter
+	identity atomic.Pointer[task.IdentityFiles]
+	stop     stopSignal
+	used     task.Usage         // used is the program's resource usage. Only the program's goroutine updates it.
+	done     chan struct{}      // done is closed once mu.exit and mu.exitFail are set.
+	life     context.Context    // life is the context in which the program runs.
+	abort    context.CancelFunc // abort cancels life, which ends the program.
 
 	mu struct {
 		sync.Mutex
@@ -68,6 +70,7 @@ func newContainer(ctx context.Context, v view, o runtime.StartRequest) *containe
 	v.e.mu.Unlock()
 	c := &container{e: v.e, number: number, node: v.node, tok: o.AttemptID, spec: o.Spec, image: o.Image.ID, done: make(chan struct{}), input: newInput(o.Spec),
 		streams: [2]*stream{newStream(o.Output.Stdout), newStream(o.Output.Stderr)}}
+	c.identity.Store(&o.Identity)
 	// The program must keep running after ctx is cancelled. It runs until it exits, or until its container is killed,
 	// removed or crashed.
 	c.life, c.abort = context.WithCancel(context.WithoutCancel(ctx))

@@ -142,6 +142,7 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 		delete(p.e.mu.containers, key)
 	}
 	c.tok, c.spec, c.image, c.input = o.AttemptID, o.Spec, o.Image.ID, newInput(o.Spec)
+	c.identity.Store(&o.Identity)
 	c.streams = [2]*stream{newStream(o.Output.Stdout), newStream(o.Output.Stderr)}
 	p.e.mu.containers[containerName{c.tok.Task, c.tok.Attempt}] = c
 	b.by = nil

@@ -41,3 +41,13 @@ func TestOnlyItsOwnerRunsATaskWithSecretsAgain(t *testing.T) {
 	}
 	w.Shows(w.SignedIn(apitest.Root).Do(http.MethodPost, page+"/rerun", "once=1"), http.StatusUnprocessableEntity, "the new task would get yours")
 }
+
+func TestOnlyItsOwnerRunsATaskWithAnIdentityAgain(t *testing.T) {
+	w := apitest.NewWorld(t)
+	page := "/ui/tasks/" + string(w.Submitted(`{"image":"busybox:1","identity":["vault=<b>"]}`))
+	owner := w.SignedIn(apitest.Alice)
+	again := "/ui/tasks/" + string(owner.Act(page+"/rerun", "once=1"))
+	w.Shows(owner.Get(again), http.StatusOK, ">vault=&lt;b&gt;<")
+	refused := w.SignedIn(apitest.Root).Do(http.MethodPost, page+"/rerun", "once=1")
+	w.Shows(refused, http.StatusUnprocessableEntity, "the new task would get yours")
+}

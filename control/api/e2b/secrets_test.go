@@ -115,7 +115,7 @@ func TestBadHeaderRulesAreRefusedWithoutTheirValues(t *testing.T) {
 		{400, withHeader("old.test", "A", `"Bearer ${e2b.hidden}"`), "unknown or incomplete placeholder"},
 		{400, `{"rules":{"a.test":[],"A.test":[]}}`, "a.test twice"},
 		{400, `{"rules":{"x.a.test":[],"*.a.test":[{"transform":{"headers":{"A":"hunter2"}}}]}}`, "those of a wildcard"},
-		{501, withHeader("a.test", "A", `"${e2b.identity.tokens.aws}"`), "identity tokens"},
+		{400, withHeader("a.test", "A", `"${e2b.identity.tokens.aws}"`), "has no identity token aws"},
 		{501, `{"rules":{"a.test":[{"transform":{"query":{"key":"hunter2"}}}]}}`, "the field query"},
 		{501, `{"rules":{"a.test":[{"match":{"path":"/hunter2"}}]}}`, "the field match"},
 	} {

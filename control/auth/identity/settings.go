@@ -44,6 +44,9 @@ func (s *Settings) Check() error {
 	if err := checkURL(s.Issuer); s.Issuer != "" && err != nil {
 		faults = append(faults, fmt.Errorf("--identity-issuer: %w, such as https://ecs.example.com", err))
 	}
+	if strings.Contains(s.Issuer, "/.well-known") {
+		faults = append(faults, errors.New("--identity-issuer: leave out /.well-known/..., which verifiers add"))
+	}
 	if err := checkURL(s.GoogleTokenURL); err != nil {
 		faults = append(faults, fmt.Errorf("--identity-google-token-url: %w", err))
 	}

@@ -42,22 +42,23 @@ type report struct {
 	// in openapi.yaml.
 	Operations map[string]latency `json:"operations,omitempty"`
 	// Direct compares a new installation with the raw engine and with bubblewrap.
-	Direct           []row          `json:"direct,omitempty"`
-	DirectThroughput []throughput   `json:"direct_throughput,omitempty"`
-	DirectRatios     []ratios       `json:"direct_ratios,omitempty"`
-	Mixed            []row          `json:"mixed,omitempty"`
-	Sandboxes        *sandboxes     `json:"sandboxes,omitempty"`
-	Pauses           *pauses        `json:"pauses,omitempty"`
-	Ports            *portResults   `json:"ports,omitempty"`
-	Hosts            *hostResults   `json:"hosts,omitempty"`
-	Headers          *headerResults `json:"headers,omitempty"`
-	Schedules        []scheduleRow  `json:"schedules,omitempty"`
-	Density          []density      `json:"density,omitempty"`
-	Saves            *saves         `json:"saves,omitempty"`
-	ManySaves        *manySaves     `json:"many_saves,omitempty"`
-	Resting          []resting      `json:"resting,omitempty"`
-	Store            *storeResults  `json:"store,omitempty"`
-	Bursts           []burst        `json:"bursts,omitempty"`
+	Direct           []row            `json:"direct,omitempty"`
+	DirectThroughput []throughput     `json:"direct_throughput,omitempty"`
+	DirectRatios     []ratios         `json:"direct_ratios,omitempty"`
+	Mixed            []row            `json:"mixed,omitempty"`
+	Sandboxes        *sandboxes       `json:"sandboxes,omitempty"`
+	Pauses           *pauses          `json:"pauses,omitempty"`
+	Ports            *portResults     `json:"ports,omitempty"`
+	Hosts            *hostResults     `json:"hosts,omitempty"`
+	Identity         *identityResults `json:"identity,omitempty"`
+	Headers          *headerResults   `json:"headers,omitempty"`
+	Schedules        []scheduleRow    `json:"schedules,omitempty"`
+	Density          []density        `json:"density,omitempty"`
+	Saves            *saves           `json:"saves,omitempty"`
+	ManySaves        *manySaves       `json:"many_saves,omitempty"`
+	Resting          []resting        `json:"resting,omitempty"`
+	Store            *storeResults    `json:"store,omitempty"`
+	Bursts           []burst          `json:"bursts,omitempty"`
 
 	ItemFiles *itemFilesResults `json:"item_files,omitempty"`
 	// Broken is a batch beside a half-broken agent.
@@ -164,6 +165,8 @@ func (r *report) replace(part string, by *report) {
 		r.Hosts = by.Hosts
 	case "schedules":
 		r.Schedules = by.Schedules
+	case "identity":
+		r.Identity = by.Identity
 	case "headers":
 		r.Headers = by.Headers
 	case "density":
@@ -246,6 +249,9 @@ func (r *report) text() string {
 	}
 	if len(r.Schedules) > 0 {
 		printSchedules(w, r.Schedules)
+	}
+	if r.Identity != nil {
+		r.Identity.print(w)
 	}
 	if r.Headers != nil {
 		r.Headers.print(w)

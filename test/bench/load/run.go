@@ -15,6 +15,13 @@ import (
 // run measures the selected parts and prints the results.
 func run(ctx context.Context, o options) error {
 	rep := newReport()
+	if o.wants("identity") {
+		found, err := measureIdentity(ctx, o)
+		if err != nil {
+			return fmt.Errorf("tasks with identity tokens: %w", err)
+		}
+		rep.Identity = found
+	}
 	if o.wants("controlplane") {
 		found, err := measureControlPlane(ctx, o)
 		if err != nil {

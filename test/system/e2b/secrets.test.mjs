@@ -72,6 +72,23 @@ describe('secrets', { concurrency: true }, () => {
     assert.deepEqual(await sent(box, '', 'other.test'), ['own']);
   });
 
+  test('iam puts a token into headers but not into the sandbox, and a fork gets its own', async (t) => {
+    const iam = { tokens: { aws: Secret.iamToken({ audience: 'sts.amazonaws.com', tokenType: 'JWT-SVID' }) } };
+    const transform = (given) => ({ headers: { 'X-Token': given.iam.tokens.aws } });
+    const box = await create(t, imageWithCurl, { iam, network: { rules: { 'site.test': [{ transform }] } } });
+    const [fork] = await box.fork();
+    t.after(() => fork.kill());
+    await box.updateNetwork({ rules: { 'other.test': [{ transform }] } });
+    for (const [each, host] of [[box, 'other.test'], [fork, 'site.test']]) {
+      const [token] = await sent(each, host);
+      const claims = JSON.parse(Buffer.from(token.split('.')[1], 'base64url'));
+      assert.equal(claims.aud, 'sts.amazonaws.com');
+      assert.match(claims.sub, /^spiffe:/);
+      assert.ok(each.sandboxId.includes(claims.task_id), `${each.sandboxId} has a token of ${claims.task_id}`);
+      assert.equal(await printed(each, 'ls /.ecs/identity 2>/dev/null; printenv AWS_ROLE_SESSION_NAME; true'), '');
+    }
+  });
+
   test('an unknown secret and the first rule of a sandbox are refused', async (t) => {
     const rules = { 'site.test': adding({ 'X-Token': Secret.fill('absent') }) };
     await assert.rejects(Sandbox.create({ network: { rules } }), /400.*there is no secret absent/);

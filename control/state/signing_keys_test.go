@@ -1,0 +1,35 @@
+package state_test
+
+import (
+	"testing"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+)
+
+// addIdentities adds a rotation of the signing key, and tasks that meet a ceiling on audiences.
+func addIdentities(w *world) {
+	key := aKey("attested", access.Run)
+	key.Ceilings.Audiences = []string{"vault"}
+	w.must(state.PutKey{Key: key})
+	asking := func(id task.ID, audience string) state.Command {
+		t := aTask(id)
+		t.Owner, t.Spec.Identities = "attested", []task.Identity{{Name: "a", Audience: audience}}
+		return state.Submit{Task: t}
+	}
+	w.must(asking("attested1", "vault"))
+	if out := w.do(asking("attested2", "other")); out.Err == nil {
+		w.t.Error("a task with a forbidden audience was accepted")
+	}
+	// A proposer repeats a command whose outcome it does not know.
+	for _, step := range []state.RotateSigningKey{{Begin: "second"}, {Finish: time.Hour}, {Begin: "third"}} {
+		w.all(step, step)
+	}
+	if keys := w.sn().SigningKeys(); keys.Current != "second" || keys.Next != "third" || len(keys.Retired) != 1 {
+		w.t.Errorf("got %+v, want each step taken once", keys)
+	}
+}
+
+func TestIdentitiesInTheLog(t *testing.T) { addIdentities(newWorld(t)) }
