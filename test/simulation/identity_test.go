@@ -63,7 +63,7 @@ func TestATokenIsRenewedThroughFaults(t *testing.T) {
 		seen := map[string]bool{}
 		faults := map[int]func(){
 			35: func() { leader := c.Leader(); leader.Crash(); leader.Restart() },
-			40: func() { c.Agents[0].Restart() },
+			40: func() { c.Kill(c.Agents[0]); c.Agents[0].Revive() },
 			// The container cannot be written to when its token is due.
 			70: func() { c.Agents[0].Engine().SetDown(errors.New("down")) },
 			73: func() { c.Agents[0].Engine().SetDown(nil) },

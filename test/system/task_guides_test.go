@@ -72,6 +72,11 @@ func TestSecretsPage(t *testing.T) {
 	r.check(t, "ecsctl inspect sync >record && ! grep swordfish record", "")
 }
 
+func TestIdentityPage(t *testing.T) {
+	t.Parallel()
+	newPageReader(t, "tasks/identity.md", `{"role":"run"}`).follow("Reach a cloud without a key")
+}
+
 func TestTroubleshootingPage(t *testing.T) {
 	t.Parallel()
 	r := newPageReader(t, "tasks/troubleshooting.md", `{"role":"run","team":"troubled","max_running":1}`)

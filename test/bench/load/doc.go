@@ -33,6 +33,8 @@
 //   - `headers` times requests on an open connection, alternating between a host with an added header and one
 //     without, on the same server. That server is on the machine and answers at once, which is the worst case for the
 //     ratio. The part also times two tasks while a third one makes handshakes, with a CPU limit of one core.
+//   - `identity` keeps the control nodes at full load, alternating between tasks with the identity google and tasks
+//     without. It reports the median of the rounds' ratios.
 //   - `schedules` times three runs of a schedule on an idle machine, three beside a large batch of another team, and
 //     three in minutes in which 10,000 schedules of that team are due too. All tasks run `true` in real containers.
 //   - `burst` submits 100 tasks that run `true`.
