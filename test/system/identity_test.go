@@ -41,6 +41,17 @@ func TestIdentityTokens(t *testing.T) {
 	s.discover(t)
 	t.Run("warm containers", s.warmContainers)
 
+	b := s.sandboxThroughFaults(t)
+	t.Run("fork and commit", func(t *testing.T) { s.forkAndCommit(t, b) })
+	t.Run("stored files", s.storedFiles)
+	if err := b.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	t.Run("other runtime", s.otherRuntime)
+}
+
+// sandboxThroughFaults returns a sandbox whose token has stayed valid through each event that could end it.
+func (s identityStage) sandboxThroughFaults(t *testing.T) box {
 	b := s.openBox(t, api.TaskRequest{Identity: []string{"vault=" + vaultAudience}, Lease: api.Duration(2 * time.Minute)})
 	first := s.claims(t, b)
 	if first.Subject != s.subject || first.Task != b.ID() || first.Expiry.Sub(first.IssuedAt) > time.Hour {
@@ -59,9 +70,7 @@ func TestIdentityTokens(t *testing.T) {
 		harness.Within(t, time.Minute, "a new leader", s.LedByOne)
 	})
 	s.renewedBy(t, b, "a resume", func() { b.pause(t); b.resume(t) })
-	t.Run("fork and commit", func(t *testing.T) { s.forkAndCommit(t, b) })
-	t.Run("stored files", s.storedFiles)
-	t.Run("other runtime", s.otherRuntime)
+	return b
 }
 
 // discover makes a load balancer the issuer, and creates a verifier that knows nothing but its address.
@@ -178,7 +187,5 @@ func (s identityStage) otherRuntime(t *testing.T) {
 	harness.Within(t, time.Minute, "the node has the runtime "+other, func() bool {
 		return (s.ListNodes(t)[0].Attributes[task.AttributeDirect] != "") == (other == "direct")
 	})
-	b := s.openBox(t, api.TaskRequest{Identity: []string{"vault=" + vaultAudience}})
-	s.renewedBy(t, b, "a rotation", func() { s.rotate(t) })
-	s.renewedBy(t, b, "a resume", func() { b.pause(t); b.resume(t) })
+	s.sandboxThroughFaults(t)
 }
