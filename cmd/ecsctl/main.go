@@ -17,6 +17,7 @@ import (
 	"ecs/cmd/ecsctl/dev"
 	"ecs/cmd/ecsctl/e2b"
 	"ecs/cmd/ecsctl/forward"
+	"ecs/cmd/ecsctl/identity"
 	"ecs/cmd/ecsctl/images"
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/keys"
@@ -34,7 +35,7 @@ import (
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
 		run.Command, batch.Command, schedules.Command, run.Attach, run.Exec, forward.Command, link.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
-		secrets.Command, mcp.Command, e2b.Command,
+		secrets.Command, identity.Command, mcp.Command, e2b.Command,
 		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork, tasks.Network,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{

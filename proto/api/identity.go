@@ -112,6 +112,11 @@ func (c *Client) Identity(ctx context.Context, owner string) (*Identity, error) 
 	return fetch[Identity](ctx, c, call{method: http.MethodGet, path: "/v2/identity", query: query})
 }
 
+// Discovery returns the document that the cluster serves at DiscoveryPath.
+func (c *Client) Discovery(ctx context.Context) (*Discovery, error) {
+	return fetch[Discovery](ctx, c, call{method: http.MethodGet, path: DiscoveryPath})
+}
+
 // RotateSigningKey takes one step of a rotation of the key that signs the tokens of tasks. It needs the role admin. If
 // the step does not follow the last one, the error has the code CodeRotation.
 func (c *Client) RotateSigningKey(ctx context.Context, step string) (*Identity, error) {

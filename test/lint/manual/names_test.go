@@ -14,13 +14,14 @@ import (
 var foreignNames = strings.Fields(`
 	--arg --cacert --condition --credential-cert-configuration-output-file --force-confold --gpus --long --storage-opt --tlsverify
 	--allow-suid --credential-cert --credential-source-file --data-binary --host-uds --overlay2 --preemption-notice-duration
+	--issuer-uri --location
 	get_new_events max_fails on_timeout pause_on_exit server_name worker_connections
 	all_squash apparmor_parser ca_certificate cgroup_disable nft_reject_ipv4 nft_tproxy no_root_squash`)
 
 var (
 	anyFlag = regexp.MustCompile("(?:^|[\\s`(])(--[a-z][a-z0-9-]*[a-z0-9])")
 	// foreignCall is a call of another program, up to the end of the clause.
-	foreignCall = regexp.MustCompile("\\b(?:docker|dockerd|gcloud|systemctl|journalctl|curl|git|pip|apt|apt-get|iptables|crun|runc|runsc|openssl|tar|ps aux|sysctl|dpkg|falco|systemd-cgls) [^`;,\n]*")
+	foreignCall = regexp.MustCompile("\\b(?:aws (?:iam|s3|sts)|docker|dockerd|gcloud|systemctl|journalctl|curl|git|pip|apt|apt-get|iptables|crun|runc|runsc|openssl|tar|ps aux|sysctl|dpkg|falco|systemd-cgls) [^`;,\n]*")
 	// notSetting matches the names of files, parameters of the kernel, and verbs of a format.
 	notSetting = regexp.MustCompile(`\w+\.(?:go|py)\b|\b(?:fs|kernel|net|vm)\.[\w.]+|%\w+`)
 	// settingName also matches the names of fields, outcomes, metrics and variables.
