@@ -103,7 +103,7 @@ func EnsureMix(ctx context.Context, c *client.Client) error {
 
 // Remove removes the test images and the demo's image, if they exist.
 func Remove(ctx context.Context, c *client.Client) error {
-	for _, name := range append([]string{Prog, Entry, Busybox, ShellEntry, Debian, Large, Node, Science, Sudo, Tree, Web, Fetchers, Clients, Demo}, Mix...) {
+	for _, name := range append([]string{Prog, Entry, Busybox, ShellEntry, Debian, Large, Node, Science, Sudo, Tree, Web, Fetchers, Clients, Clouds, Demo}, Mix...) {
 		_, err := c.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("remove image %s: %w", name, err)
