@@ -10,6 +10,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
+// IssuerSetting is the name of the setting that has the issuer of identity tokens.
+const IssuerSetting = "identity_issuer"
+
 // SigningKeys says which keys sign the identity tokens of tasks. It holds only seeds, from which package identity
 // derives the keys with the cluster's seal key. A SigningKeys never changes.
 type SigningKeys struct {

@@ -179,13 +179,13 @@ func (h *handle) CopyOut(ctx context.Context, name string) (io.ReadCloser, error
 
 // copying is a copy whose reads take as long as SlowCopy sets.
 type copying struct {
-	*handle
+	from *handle
 	ctx  context.Context
 	rest io.Reader
 }
 
 func (c *copying) Read(p []byte) (int, error) {
-	if err := c.call(c.ctx, c.view.e.delays().copying); err != nil {
+	if err := c.from.call(c.ctx, c.from.view.e.delays().copying); err != nil {
 		return 0, err
 	}
 	return c.rest.Read(p)

@@ -199,5 +199,5 @@ func TestARotationFailsIfItsBackupFails(t *testing.T) {
 		expect(t, f, args, cli.ExitFailed, "Now upload", "the key is rotated", "ecsctl cluster backup now")
 	}
 	f.backups.Off = "the cluster has no key for backups"
-	expect(t, f, "rotate --finish", 0, "backups in files")
+	expect(t, f, "rotate --finish", 0, "The key one signs")
 }

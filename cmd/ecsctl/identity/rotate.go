@@ -116,8 +116,7 @@ func backUp(ctx context.Context, e *cli.Env, client *api.Client) error {
 		return err
 	}
 	if cluster.Backups == nil || cluster.Backups.Off != "" {
-		e.Say("if you keep backups in files, make a new one now, because earlier ones have the old key")
-		return nil
+		return nil // A restore without backups in a store makes a new key.
 	}
 	made, err := client.BackUp(ctx)
 	if err != nil {

@@ -17,7 +17,7 @@ type FlagGroup struct {
 
 // taskGroups has the less common flags of ecsctl run and ecsctl batch run.
 var taskGroups = []FlagGroup{
-	{"Container Flags", "entrypoint workdir user env-file cap-add allow-setuid isolation"},
+	{"Container Flags", "entrypoint workdir user env-file identity cap-add allow-setuid isolation"},
 	{"Image Flags", "pull pull-timeout with-registry-auth registry-user"},
 	{"File and Result Flags", "follow-links create-outputs max-output max-outputs retention label webhook"},
 	{"Resource Flags", "cpu-reservation memory-reservation disk shm-size pids-limit ulimit"},

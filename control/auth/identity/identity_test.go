@@ -36,8 +36,10 @@ func newIssuer(t *testing.T, s Settings) (*Issuer, *state.Store) {
 	box, err := seal.NewBox(make([]byte, seal.KeySize))
 	must(t, err)
 	entry := new(ecsv1.Entry)
-	for _, cmd := range []state.Command{state.Found{Cluster: clusterID}, state.UseLogVersion{LogVersion: version.Log}} {
+	set := state.ChangeSettings{Set: map[string]string{"identity_issuer": s.Issuer, "identity_google_provider": provider}}
+	for _, cmd := range []state.Command{state.Found{Cluster: clusterID}, state.UseLogVersion{LogVersion: version.Log}, set} {
 		entry.Commands = append(entry.Commands, state.ToWire(cmd, time.Now()))
+		entry.Commands[len(entry.Commands)-1].Rules = version.Log
 	}
 	encoded, err := proto.Marshal(entry)
 	must(t, err)
@@ -84,11 +86,17 @@ func TestACopySignsWithAnotherIssuerAndKey(t *testing.T) {
 	}
 
 	store.ConfirmSigningKeys()
+	if len(store.Snapshot().Settings().Set) != 2 {
+		t.Fatal("the original lacks its settings")
+	}
 	store.Copied("01JH2V6X0C8M4K7Q9R3T5W1COP", time.Now())
 	copied, err := issuer.Describe(store.Snapshot(), job.Owner, time.Now())
 	must(t, err)
 	if copied.Issuer == original.Issuer || copied.Subject == original.Subject || copied.Keys[0] == original.Keys[0] {
 		t.Errorf("the copy has %+v, and the original has %+v", copied, original)
+	}
+	if kept := store.Snapshot().Settings().Set; len(kept) > 0 {
+		t.Errorf("the copy has kept the settings %v", kept)
 	}
 	_, err = tokens.Verify(t.Context(), &copied, "vault", sign())
 	must(t, err)

@@ -37,8 +37,9 @@ func NewIssuer(box Box, settings func() Settings) *Issuer {
 
 // URL returns the claim iss of the cluster's tokens.
 func (i *Issuer) URL(sn *state.Snapshot) string {
-	// A copy has the settings of its original, and must not pass for it.
-	if set := i.settings().Issuer; set != "" && sn.CopyOf() == "" {
+	// A copy may have the settings file of its original, and must not pass for it.
+	_, setByAdmin := sn.Settings().Set[state.IssuerSetting]
+	if set := i.settings().Issuer; set != "" && (sn.CopyOf() == "" || setByAdmin) {
 		return set
 	}
 	return defaultURL(sn)
