@@ -36,7 +36,7 @@ func identities(o *strictjson.Fields) (all []task.Identity) {
 // parseIdentity parses NAME=AUDIENCE, or the name of a cloud. Its error completes a sentence about the entry.
 func parseIdentity(entry string) (id task.Identity, err error) {
 	name, audience, hasAudience := strings.Cut(entry, "=")
-	id = task.Identity{Name: name, Audience: audience}
+	id = task.Identity{Name: name, Audience: audience, HasDefault: !hasAudience}
 	if !hasAudience {
 		if name != task.IdentityGoogle && name != task.IdentityAWS {
 			return id, errors.New("must be google, aws or NAME=AUDIENCE, such as vault=https://vault.example.com")
@@ -57,7 +57,7 @@ func parseIdentity(entry string) (id task.Identity, err error) {
 	return id, nil
 }
 
-// renderIdentities returns NAME=AUDIENCE for the tokens that only headers carry, or for the others.
+// renderIdentities returns the entries for the tokens that only headers carry, or for the others.
 func renderIdentities(s *task.Spec, headersOnly bool) (entries []string) {
 	for _, id := range s.Identities {
 		if id.HeadersOnly == headersOnly {

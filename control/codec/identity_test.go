@@ -36,10 +36,11 @@ func TestBadIdentitiesAreRefused(t *testing.T) {
 
 func FuzzAnIdentityIsOneFileAndIsShownAsItCanBeSent(f *testing.F) {
 	f.Add("vault=https://vault.example/?a=b")
+	f.Add("aws")
 	f.Add("google=projects/1/locations/global/workloadIdentityPools/pool/providers/ecs")
 	f.Fuzz(func(t *testing.T, entry string) {
 		r, err := parseWithIdentity(entry, entry)
-		if err != nil || r.Spec.Identities[0].Audience == "" {
+		if err != nil {
 			return
 		}
 		if name := r.Spec.Identities[0].Name; !filepath.IsLocal(name) || filepath.Base(name) != name {

@@ -94,7 +94,7 @@ func (a *attemptTokens) watch(sn *state.Snapshot) tokenWatch {
 }
 
 // withTokens puts the tokens of a task into its assignment, and returns them. The error says why the attempt cannot
-// start. A sandbox with saved files starts without a forbidden token, so that a quota does not lock its owner out.
+// start. A sandbox that moves to another node starts without a forbidden token, as it would have run on without it.
 func (s *session) withTokens(sn *state.Snapshot, t *task.Task, a *ecsv1.Assignment) (identity.Tokens, error) {
 	if audience := state.ForbiddenAudience(sn.CeilingsOf(t.Owner), &t.Spec); audience != "" && !t.Spec.Stored.Saved {
 		return nil, fmt.Errorf("the quota audiences no longer allows an identity token for %s", audience)

@@ -128,7 +128,6 @@ func (s *Stores) Recover(id string, revocations ...*state.Snapshot) (*Recovery, 
 	for _, other := range revocations {
 		old.store.KeepRevocations(other, time.Now())
 	}
-	old.store.ConfirmSigningKeys() // Unlike a backup, a surviving node has followed the cluster until it failed.
 	r, err := s.startIncarnation(old, id, addr)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)

@@ -55,7 +55,7 @@ func ForbiddenHost(c *access.Ceilings, hosts []string) string {
 // ForbiddenAudience returns the first audience of a task's identities that the ceilings forbid, or "". c may be nil.
 func ForbiddenAudience(c *access.Ceilings, s *task.Spec) string {
 	for _, id := range s.Identities {
-		if !c.AllowsAudience(id.Audience) {
+		if !allowsIdentity(c, id) {
 			return id.Audience
 		}
 	}
@@ -64,8 +64,17 @@ func ForbiddenAudience(c *access.Ceilings, s *task.Spec) string {
 
 // PermittedIdentities returns those identities of a task whose audiences the ceilings allow. c may be nil.
 func PermittedIdentities(c *access.Ceilings, s *task.Spec) []task.Identity {
-	isForbidden := func(id task.Identity) bool { return !c.AllowsAudience(id.Audience) }
+	isForbidden := func(id task.Identity) bool { return !allowsIdentity(c, id) }
 	return slices.DeleteFunc(slices.Clone(s.Identities), isForbidden)
+}
+
+// allowsIdentity reports whether the ceiling on audiences allows a token. The entries google and aws stand for the
+// default audience of that cloud.
+func allowsIdentity(c *access.Ceilings, id task.Identity) bool {
+	if c == nil || c.Audiences == nil {
+		return true
+	}
+	return slices.Contains(c.Audiences, id.Audience) || id.HasDefault && slices.Contains(c.Audiences, id.Name)
 }
 
 // LongestRun returns the longest run limit that a ceiling allows a task with the grace period of

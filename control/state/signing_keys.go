@@ -83,23 +83,24 @@ func (cmd RotateSigningKey) apply(c *change) Outcome {
 	return Outcome{}
 }
 
-// ConfirmSigningKeys lets a state that is about to be restored keep its signing keys. The caller must know that the
-// cluster has not retired them since. Otherwise Recovered replaces them, so that no restore revives a retired key.
+// ConfirmSigningKeys lets a state that is about to be restored keep its signing keys. The caller must have reason to
+// believe that the cluster has not rotated them since. Without this call, Recovered replaces the keys, so that it
+// revives no retired one. It also does so if a rotation has begun, because that may have been finished.
 func (s *Store) ConfirmSigningKeys() { s.amend(confirmSigningKeys{}, time.Time{}) }
 
 // confirmSigningKeys is the command of ConfirmSigningKeys. It is never in a log.
 type confirmSigningKeys struct{}
 
 func (confirmSigningKeys) apply(c *change) Outcome {
-	if c.logVersion >= LogVersionIdentity {
-		keys := signingKeysOf(c.signingKeys, c.recovery)
+	keys := signingKeysOf(c.signingKeys, c.recovery)
+	if c.logVersion >= LogVersionIdentity && keys.Next == "" {
 		keys.confirmed = true
 		c.signingKeys = &keys
 	}
 	return Outcome{}
 }
 
-// Confirmed reports whether ConfirmSigningKeys has been called for a state that is about to be restored.
+// Confirmed reports whether a state that is about to be restored keeps these keys; see ConfirmSigningKeys.
 func (k SigningKeys) Confirmed() bool { return k.confirmed }
 
 // recoverSigningKeys keeps confirmed keys, and drops any others.
@@ -112,14 +113,14 @@ func (c *change) recoverSigningKeys() {
 	}
 }
 
-// signingKeys takes the other state's keys if they were changed later. Recoveries have IDs that sort by time.
+// signingKeys takes the other state's keys if they were changed later, or if they are the same and confirmed.
+// Recoveries have IDs that sort by time.
 func (m *merge) signingKeys(c *change) {
 	own, theirs := signingKeysOf(c.signingKeys, c.recovery), m.other.SigningKeys()
-	isLater := cmp.Or(cmp.Compare(theirs.recovery, own.recovery), cmp.Compare(theirs.index, own.index)) > 0
-	if isLater && m.other.LogVersion() >= LogVersionIdentity {
+	order := cmp.Or(cmp.Compare(theirs.recovery, own.recovery), cmp.Compare(theirs.index, own.index))
+	if m.other.LogVersion() >= LogVersionIdentity && (order > 0 || order == 0 && theirs.confirmed) {
 		m.needs(c, LogVersionIdentity)
 		c.signingKeys = &theirs
-		m.note("identity tokens are signed with the newest key")
 	}
 }
 

@@ -12,15 +12,16 @@ import (
 // addIdentities adds a rotation of the signing key, and tasks that meet a ceiling on audiences.
 func addIdentities(w *world) {
 	key := aKey("attested", access.Run)
-	key.Ceilings.Audiences = []string{"vault"}
+	key.Ceilings.Audiences = []string{"vault", "aws"}
 	w.must(state.PutKey{Key: key})
-	asking := func(id task.ID, audience string) state.Command {
+	asking := func(id task.ID, identity task.Identity) state.Command {
 		t := aTask(id)
-		t.Owner, t.Spec.Identities = "attested", []task.Identity{{Name: "a", Audience: audience}}
+		t.Owner, t.Spec.Identities = "attested", []task.Identity{identity}
 		return state.Submit{Task: t}
 	}
-	w.must(asking("attested1", "vault"))
-	if out := w.do(asking("attested2", "other")); out.Err == nil {
+	w.must(asking("attested1", task.Identity{Name: "a", Audience: "vault"}))
+	w.must(asking("attested2", task.Identity{Name: "aws", Audience: "sts", HasDefault: true}))
+	if out := w.do(asking("attested3", task.Identity{Name: "aws", Audience: "other"})); out.Err == nil {
 		w.t.Error("a task with a forbidden audience was accepted")
 	}
 	// A proposer repeats a command whose outcome it does not know.

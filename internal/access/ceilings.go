@@ -75,11 +75,6 @@ func (c *Ceilings) Equal(other *Ceilings) bool {
 // NeedsGVisor reports whether all tasks must run in gVisor. c may be nil.
 func (c *Ceilings) NeedsGVisor() bool { return c != nil && c.Isolation != "" }
 
-// AllowsAudience reports whether tasks may get identity tokens for an audience. c may be nil.
-func (c *Ceilings) AllowsAudience(audience string) bool {
-	return c == nil || c.Audiences == nil || slices.Contains(c.Audiences, audience)
-}
-
 // InRegistries reports whether a repository is in one of the registries, or below one of their
 // paths. A nil list allows every repository.
 func InRegistries(registries []string, repository string) bool {

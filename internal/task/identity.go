@@ -30,14 +30,21 @@ const GoogleConfigFile = "google.json"
 type Identity struct {
 	Name     string // of the token's file
 	Audience string // empty only before admission, for IdentityGoogle and IdentityAWS
+	// HasDefault says that the caller has named no audience. Each run of a schedule then gets the present default.
+	HasDefault bool
 	// TokenURL is where Google's libraries exchange the token. It is empty for other identities.
 	TokenURL string
 	// HeadersOnly keeps the token out of the container. Only a HeaderRule can then use it.
 	HeadersOnly bool
 }
 
-// String returns NAME=AUDIENCE.
-func (id Identity) String() string { return id.Name + "=" + id.Audience }
+// String returns the identity as a caller writes it, which is NAME=AUDIENCE or the name of a cloud.
+func (id Identity) String() string {
+	if id.HasDefault {
+		return id.Name
+	}
+	return id.Name + "=" + id.Audience
+}
 
 // IsCloud reports whether the identity configures the libraries of a cloud, which is IdentityGoogle or IdentityAWS.
 func (id Identity) IsCloud(cloud string) bool { return id.Name == cloud && !id.HeadersOnly }

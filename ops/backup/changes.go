@@ -46,17 +46,16 @@ func (c *Contents) DescribeChanges() (paragraphs []string) {
 	if len(c.Changes.Lost) > 0 {
 		paragraphs = append(paragraphs, "these later changes are lost, so redo them:"+listed(c.Changes.Lost))
 	}
-	if c.replacesSigningKey() {
-		paragraphs = append(paragraphs, "the tasks' identity tokens get a new signing key, because no backup in a store "+
-			"shows that the old one was not retired; if Google has the keys, upload `ecsctl identity keys` again")
-	}
-	return paragraphs
+	return append(paragraphs, c.describeSigningKey())
 }
 
-// replacesSigningKey reports whether verifiers may have a key with which the restored cluster does not sign.
-func (c *Contents) replacesSigningKey() bool {
-	sn := c.Restored()
-	return sn.LogVersion() >= state.LogVersionIdentity && !sn.SigningKeys().Confirmed() && !c.uncommitted
+// describeSigningKey says what the operator has to do about the key for the identity tokens of tasks.
+func (c *Contents) describeSigningKey() string {
+	if c.Restored().SigningKeys().Confirmed() {
+		return "identity tokens keep the signing key of the newest backup; if you have rotated it since, rotate it again"
+	}
+	return "identity tokens get a new signing key, because the old one may have been retired; " +
+		"if Google or another service has a copy of the keys, upload `ecsctl identity keys` again"
 }
 
 // CheckComplete returns an error if the restored cluster may lack revocations that intact backups have.

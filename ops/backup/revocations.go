@@ -37,7 +37,8 @@ func (c *Contents) KeepRevocations(ctx context.Context, store objectstore.Store,
 	if !usable && c.ca == nil || len(incarnations) == 0 && c.HasBackupsInStore() {
 		return fmt.Errorf("the object store has no usable backup of the cluster %s", c.State.Cluster())
 	}
-	// Each rotation starts a backup, so the store knows of all of them unless one is unusable, or backups were off.
+	// Each step of a rotation starts a backup, so the newest one has the current key, unless it is unusable or backups
+	// were off.
 	if usable && len(c.Changes.Warnings) == 0 && (c.State.MakesBackups() || c.laterMakesBackups) {
 		c.store.ConfirmSigningKeys()
 	}

@@ -44,9 +44,15 @@ func TestARestoreRevivesNoRetiredSigningKey(t *testing.T) {
 		t.Errorf("without the store, got the key %q and %q, want a new key and a notice", got, said)
 	}
 
+	h.backUp(state.RotateSigningKey{Begin: "third"})
+	if got := h.signingSeed(h.restore(early, "")); got == "second" {
+		t.Error("the key is kept although its rotation may have been finished after the newest backup")
+	}
+
+	h.backUp(state.RotateSigningKey{Finish: time.Hour})
 	h.public = h.otherKey()
-	h.backUp(state.RotateSigningKey{Begin: "third"}, state.RotateSigningKey{Finish: time.Hour})
-	if got := h.signingSeed(h.restore(early, "")); got == first || got == "second" {
+	h.backUp(state.RotateSigningKey{Begin: "fourth"}, state.RotateSigningKey{Finish: time.Hour})
+	if got := h.signingSeed(h.restore(early, "")); got == first || got == "third" {
 		t.Errorf("with a newest backup that cannot be read, got the retired key %q", got)
 	}
 }
@@ -55,4 +61,15 @@ func (h *history) otherKey() string {
 	public, _, err := backupfile.NewKey()
 	h.must(err)
 	return public
+}
+
+// A recovery reads the survivor's disk again, and takes only the revocations of the state that was merged.
+func TestARecoveryKeepsTheSigningKeyThatTheStoreConfirms(t *testing.T) {
+	h := newHistory(t)
+	newest := h.backUp(state.ChangeSettings{Set: map[string]string{"backup_key": h.public}})
+	want := h.state.Snapshot().SigningKeys().Current
+	h.state.KeepRevocations(h.restore(newest, "").Restored(), h.now)
+	if got := h.state.Recovered(1<<30, "recovered").SigningKeys().Current; got != want {
+		t.Errorf("got the key %q, want %q", got, want)
+	}
 }

@@ -2357,7 +2357,7 @@ paths:
       operationId: getJWKS
       security: []
       summary: Get the public keys
-      description: Returns the keys that verify the tasks' tokens. A control node answers even while there is no leader.
+      description: Returns the keys that verify the tasks' tokens. A control node that cannot reach a leader responds with 503.
       responses:
         '200':
           description: The public keys
@@ -4361,7 +4361,7 @@ components:
         env: {type: array, items: {type: string}, description: 'Environment variables as `KEY=value`, without the secret ones'}
         secret_env: {type: array, items: {type: string}, description: 'The names of the secret environment variables, without their values'}
         secrets: {type: array, items: {type: string}, description: 'The stored secrets of the task, each written as `NAME` or `VARIABLE=NAME`'}
-        identity: {type: array, items: {type: string}, description: 'The identity tokens in the task''s container, each written as `NAME=AUDIENCE`'}
+        identity: {type: array, items: {type: string}, description: 'The identity tokens in the task''s container, each written as in the request'}
         header_identity: {type: array, items: {type: string}, description: 'The identity tokens that only added headers carry, from E2B''s option `iam`'}
         header_hosts: {type: array, items: {type: string}, description: 'The hosts for whose HTTPS requests the task was given secrets or headers'}
         workdir: {type: string, description: 'The directory in which the program starts. If the field is absent, the image''s working directory applies.'}
@@ -5521,7 +5521,7 @@ components:
         hosts: &hosts {type: array, maxItems: 1000, items: {type: string}, description: 'All the hosts that tasks and webhooks may reach, written as in `allow_hosts` but without `!`. An empty list allows no host. If this quota is set, tasks with the network `egress` are refused.'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'The registries, as HOST[:PORT][/PATH], whose images a task may run. An image name without a registry refers to the default registry.'}
         capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'The Linux capabilities that a task may add. An empty list allows none.'}
-        audiences: &audiences {type: array, maxItems: 100, items: {type: string}, description: 'The audiences for which a task may get identity tokens. An empty list allows no tokens.'}
+        audiences: &audiences {type: array, maxItems: 100, items: {type: string}, description: 'The audiences for which a task may get identity tokens. `google` and `aws` stand for their default audiences. An empty list allows no tokens.'}
         isolation: &key_isolation {enum: [gvisor], description: 'Every task runs in gVisor, and a task that asks for the isolation `default` is refused with 403.'}
         weight: &weight {type: integer, minimum: 0, maximum: 1000, description: 'The key''s share of the capacity while the cluster is full. A key with weight 2 gets twice as much as a key with weight 1. The default is 1.'}
     KeyChange:

@@ -212,7 +212,7 @@ type Spec struct {
 	SecretEnv   []string `json:"secret_env,omitempty"` // names only
 	Secrets     []string `json:"secrets,omitempty"`
 	HeaderHosts []string `json:"header_hosts,omitempty"` // the hosts for whose requests the task was given secrets
-	Identity    []string `json:"identity,omitempty"`     // NAME=AUDIENCE
+	Identity    []string `json:"identity,omitempty"`
 	// HeaderIdentity lists, as NAME=AUDIENCE, the tokens that only added headers carry. E2B's option iam asks for them.
 	HeaderIdentity  []string          `json:"header_identity,omitempty"`
 	Workdir         string            `json:"workdir,omitempty"`

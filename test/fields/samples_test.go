@@ -55,7 +55,7 @@ var (
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
 		Placement.Zones Placement.Spread Placement.Constraints.Label Placement.Constraints.Values Placement.Constraints.Not
 		StoredSecrets.Variable StoredSecrets.Name StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority
-		Identities.Name Identities.Audience Identities.TokenURL Identities.HeadersOnly
+		Identities.Name Identities.Audience Identities.HasDefault Identities.TokenURL Identities.HeadersOnly
 		Secrets SecretEnvNames HasAuth Stdin StdinSize OpenStdin TTY TTYSize.Rows TTYSize.Cols
 		Files.Path Files.Mode Files.Content Files.Size FilesTar FilesTarSize AwaitFiles
 		AwaitReader AwaitMachine MaxOutput MaxOutputs Outputs CreateOutputs`)
@@ -63,7 +63,8 @@ var (
 
 // notParsed are the fields of task.Spec that a control node sets itself.
 var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
-	"AwaitMachine Stored.NeedsHoles StoredSecrets.Hosts Identities.TokenURL Identities.HeadersOnly " +
+	"AwaitMachine Stored.NeedsHoles StoredSecrets.Hosts " +
+	"Identities.HasDefault Identities.TokenURL Identities.HeadersOnly " +
 	"HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 
 // notAnswered are the members of a request that the answer deliberately does not repeat.
@@ -125,7 +126,8 @@ var notAudited = []exception{
 		Secrets.Env Secrets.Stdin Secrets.Files Secrets.FilesTar Secrets.Auth.Username Secrets.Auth.Password Secrets.Auth.Email
 		Webhook.URL Webhook.Key`,
 		"they may contain secrets"},
-	{`Spec.Identities.Name Spec.Identities.TokenURL Spec.Identities.HeadersOnly`, "only the audience says who accepts a token"},
+	{`Spec.Identities.Name Spec.Identities.HasDefault Spec.Identities.TokenURL Spec.Identities.HeadersOnly`,
+		"only the audience says who accepts a token"},
 	{`DeclinesGVisor`, "the record has the isolation that the task gets"},
 	{`Spec.Workdir Spec.StopSignal Spec.SecretEnvNames Spec.StoredSecrets.Variable Spec.StdinSize Spec.OpenStdin Spec.TTY
 		Spec.TTYSize.Rows Spec.TTYSize.Cols Spec.Files.Path Spec.Files.Mode Spec.Files.Size Spec.FilesTarSize Spec.AwaitFiles

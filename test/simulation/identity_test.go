@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -191,15 +192,49 @@ func TestARestoreGivesTokensOnlyToAttemptsThatItHasPlaced(t *testing.T) {
 	})
 }
 
-func TestARecoveryKeepsTheSigningKey(t *testing.T) {
+func TestARecoveryFromALaggingNodeRevivesNoRetiredSigningKey(t *testing.T) {
 	withStore(t, simulation.Options{Controls: 3, Agents: 1}, func(c stored) {
-		trusted := c.published()
-		for range 2 {
-			c.Recover(c.Leader())
-			time.Sleep(time.Minute)
-			if _, err := c.verify(trusted, c.token(c.identityBox())); err != nil {
-				c.T.Error(err)
+		retired := c.published().Keys[0].JWK
+		survivor := c.Controls[0]
+		if survivor == c.Leader() {
+			survivor = c.Controls[1]
+		}
+		survivor.Crash()
+		time.Sleep(time.Minute)
+		c.rotateSigningKey(api.RotationBegin, api.RotationFinish, api.RotationRevoke)
+
+		c.Recover(survivor)
+		time.Sleep(time.Minute)
+		if c.published().Keys[0].JWK == retired {
+			c.T.Error("the revoked key signs again")
+		}
+	})
+}
+
+func TestANodeThatIsCutOffStopsPublishingARevokedKey(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 3, Agents: 1}, func(c stored) {
+		revoked := c.published().Keys[0].JWK
+		lone := c.Controls[0]
+		if lone == c.Leader() {
+			lone = c.Controls[1]
+		}
+		for _, other := range c.Controls {
+			if other != lone {
+				c.Net.Cut(lone.Name(), other.Name())
 			}
+		}
+		time.Sleep(time.Minute)
+		leader := c.Client.APIAs(c.Leader(), simulation.Admin, simulation.Secret)
+		for _, step := range []string{api.RotationBegin, api.RotationFinish, api.RotationRevoke} {
+			_, err := leader.RotateSigningKey(c.T.Context(), step)
+			c.must(err)
+		}
+		time.Sleep(2 * time.Hour)
+
+		var published api.JWKS
+		status, _ := c.Client.Do(c.T.Context(), lone, "GET", api.JWKSPath, "", nil, &published)
+		if slices.Contains(published.Keys, revoked) {
+			c.T.Errorf("two hours after the revocation, got the status %d and the revoked key", status)
 		}
 	})
 }

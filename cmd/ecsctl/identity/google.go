@@ -32,7 +32,8 @@ func setupGoogle(e *cli.Env) *cobra.Command {
 and requires the role admin. Read the script, and then paste it into a shell or pipe it to sh.
 
 For the first team, the script also creates a workload identity pool, and uploads the cluster's
-public keys, so Google need not reach the cluster. Later teams use the same pool.`,
+public keys, so Google need not reach the cluster. Later teams use the same pool, and their
+script brings its issuer and keys up to date.`,
 		Args:    cli.NoArgs,
 		Example: googleExample + "\n  ecsctl identity setup google --team reports --bucket results --write | sh",
 	}
@@ -60,6 +61,10 @@ func planGoogle(id *api.Identity, g grant, project, ecsctl string) (*plan, error
 	switch {
 	case id.GoogleProvider != "":
 		pool, _, _ := strings.Cut(id.GoogleProvider, "/providers/")
+		writeKeys(&s, id)
+		s.step("Updating the issuer and the public keys of the cluster")
+		s.addQuoted(updateProvider(id) + ` \`)
+		s.add(`  --issuer-uri=%s --jwk-json-path="$keys"`, id.Issuer)
 		s.add("pool=%s", pool)
 		if project != "" {
 			notes = append(notes, "--project is not used, because the setting identity_google_provider names a pool")
@@ -92,10 +97,7 @@ func createPool(s *script, id *api.Identity, project, ecsctl string) {
 	pool := command("%s --project=%s --location=global", name, project)
 	provider := "cluster --workload-identity-pool=" + pool
 
-	s.add("keys=$(mktemp)")
-	s.add(`trap 'rm -f "$keys"' EXIT`)
-	s.add(`echo %s >"$keys"`, jsonText(id.JWKS()))
-
+	writeKeys(s, id)
 	s.step("Making Google trust the public keys of the cluster")
 	s.add(`gcloud services enable --project=%s iam.googleapis.com sts.googleapis.com \`, project)
 	s.add("  iamcredentials.googleapis.com cloudresourcemanager.googleapis.com")
@@ -111,6 +113,13 @@ func createPool(s *script, id *api.Identity, project, ecsctl string) {
 	s.add("number=$(gcloud projects describe %s --format='value(projectNumber)')", project)
 	s.add("pool="+googleIAM+"projects/$number/locations/global/workloadIdentityPools/%s", name)
 	s.addQuoted(ecsctl + ` cluster set "identity_google_provider=$pool/providers/cluster"`)
+}
+
+// writeKeys adds the commands that put the public keys into a temporary file, whose name is in the variable keys.
+func writeKeys(s *script, id *api.Identity) {
+	s.add("keys=$(mktemp)")
+	s.add(`trap 'rm -f "$keys"' EXIT`)
+	s.add(`echo %s >"$keys"`, jsonText(id.JWKS()))
 }
 
 // updateProvider returns the beginning of the command that changes the provider in the cluster's setting.

@@ -158,7 +158,8 @@ func TestASecondTeamUsesThePoolOfTheSetting(t *testing.T) {
 	for _, flag := range []string{"", "--project other-project"} {
 		run := runScript(t, expect(t, f, "setup google --team blue --bucket a_b --write "+flag, 0), nothing)
 		run.has(t, "gs://a_b|--role=roles/storage.objectUser|", "/workloadIdentityPools/own-pool/subject/", "/blue|\n")
-		run.lacks(t, "workload-identity-pools", "ecsctl")
+		run.has(t, "update-oidc|"+provider+"|--issuer-uri="+f.identity.Issuer+"|--jwk-json-path=")
+		run.lacks(t, "create", "ecsctl")
 	}
 }
 

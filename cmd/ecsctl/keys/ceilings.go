@@ -70,7 +70,7 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
 	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", listedOrNone)
 	k.flag(flags, "audiences", access.FieldAudiences,
-		"`AUDIENCES` for which tasks may get identity tokens; none: no tokens; any: all", listedOrNone)
+		"`AUDIENCES` for which tasks may get identity tokens, such as google,aws; none: no tokens; any: all", listedOrNone)
 	k.flag(flags, "isolation", access.FieldIsolation,
 		"`KIND` of container for all tasks: gvisor; any: each task chooses", isolation)
 	k.flag(flags, "weight", "weight", "`N` times the share of other keys while tasks wait (default 1)", count)

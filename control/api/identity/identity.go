@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
+	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/auth/identity"
@@ -16,13 +18,19 @@ import (
 	"ecs/proto/api"
 )
 
-// maxRetired keeps the number of published keys within the eight that Google accepts.
-const maxRetired = 6
+const (
+	// maxRetired keeps the number of published keys within the eight that Google accepts.
+	maxRetired = 6
+	// syncEvery limits how often callers without a key can make this node ask the leader.
+	syncEvery = 5 * time.Second
+)
 
 // Resource serves /v2/identity and the OpenID Connect documents.
 type Resource struct {
 	*route.Env
 	Issuer *identity.Issuer
+
+	synced atomic.Pointer[time.Time] // when publicState last began a successful Sync
 }
 
 // Routes returns the routes of the resource.
@@ -57,11 +65,15 @@ func (h *Resource) jwks(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, described.JWKS())
 }
 
-// publicState returns this node's state without asking the leader, so that tokens can be verified during an election.
-// Only a node that has just started asks, because its state may have keys that were retired since.
+// publicState returns a state that was current at most syncEvery ago. A node that is cut off from the leader fails,
+// because it may have keys that were revoked since.
 func (h *Resource) publicState(r *route.Request) (*state.Snapshot, error) {
-	if err := h.Submitter.Admission.AwaitPolicy(r.Context()); err != nil {
-		return nil, err
+	if last := h.synced.Load(); last == nil || time.Since(*last) > syncEvery {
+		began := time.Now()
+		if err := h.State.Sync(r.Context()); err != nil {
+			return nil, err
+		}
+		h.synced.Store(&began)
 	}
 	return h.State.Snapshot(), nil
 }

@@ -19,7 +19,9 @@ func (s Settings) Admit(t *task.Task, secretEnv []string) error {
 	for i := range t.Spec.Identities {
 		switch id := &t.Spec.Identities[i]; {
 		case id.IsCloud(task.IdentityGoogle):
-			id.Audience = cmp.Or(id.Audience, s.GoogleProvider)
+			if id.HasDefault {
+				id.Audience = s.GoogleProvider
+			}
 			id.TokenURL = s.GoogleTokenURL
 			if id.Audience == "" {
 				return refusal(i, "needs the setting identity_google_provider; an admin gets the commands with "+

@@ -105,7 +105,8 @@ func TestACopySignsWithAnotherIssuerAndKey(t *testing.T) {
 func TestTheCloudsGetTheirFilesAndVariables(t *testing.T) {
 	settings := Settings{GoogleProvider: provider, GoogleTokenURL: "https://sts.example/token", AWSRolePrefix: "role/ecs-"}
 	issuer, _ := newIssuer(t, settings)
-	job := runningTask(task.Identity{Name: "google"}, task.Identity{Name: "aws"})
+	job := runningTask(task.Identity{Name: "google", Audience: "an earlier default", HasDefault: true},
+		task.Identity{Name: "aws", HasDefault: true})
 	must(t, settings.Admit(job, nil))
 	variables := issuer.Variables(job)
 	for _, want := range []string{"GOOGLE_APPLICATION_CREDENTIALS=/.ecs/identity/google.json", "AWS_ROLE_ARN=role/ecs-red"} {
@@ -131,7 +132,7 @@ func TestTheCloudsGetTheirFilesAndVariables(t *testing.T) {
 
 func TestACloudThatIsNotSetUpIsRefusedWithTheRemedy(t *testing.T) {
 	for _, cloud := range []string{"google", "aws"} {
-		refused, _ := Settings{}.Admit(runningTask(task.Identity{Name: cloud}), nil).(*task.Error)
+		refused, _ := Settings{}.Admit(runningTask(task.Identity{Name: cloud, HasDefault: true}), nil).(*task.Error)
 		if refused == nil || !strings.Contains(refused.Faults[0].Detail, "ecsctl identity setup "+cloud) {
 			t.Errorf("%s: got %+v", cloud, refused)
 		}

@@ -48,7 +48,11 @@ func unreachableAWSHost(s *task.Spec) string {
 		return unreachableHost(s, endpoint)
 	}
 	// The service has a host in each region, and the region may come from the image or the program.
-	isService := func(entry string) bool { return strings.HasPrefix(entry, "sts") || strings.Contains(entry, "*") }
+	isService := func(entry string) bool {
+		host, _, _ := strings.Cut(entry, ":")
+		isAWSWildcard := strings.HasPrefix(host, "*.") && strings.Contains(host, ".amazonaws.com")
+		return host == hostlist.Everything || isAWSWildcard || strings.HasPrefix(host, "sts")
+	}
 	if slices.ContainsFunc(s.AllowHosts, isService) {
 		return ""
 	}

@@ -18,6 +18,8 @@ func TestATaskThatCannotReachItsTokenServiceIsWarned(t *testing.T) {
 		{id: google, hosts: "storage.googleapis.com", want: "sts.googleapis.com"},
 		{id: google, hosts: "*.googleapis.com"},
 		{id: aws, hosts: "s3.amazonaws.com", env: "AWS_REGION=eu-west-1", want: "sts.eu-west-1.amazonaws.com"},
+		{id: aws, hosts: "*.github.com", want: "sts.REGION.amazonaws.com"},
+		{id: aws, hosts: "*.amazonaws.com"},
 		{id: aws, hosts: "sts.eu-west-1.amazonaws.com"},
 		{id: aws, hosts: "192.0.2.1:8333", env: "AWS_ENDPOINT_URL=http://192.0.2.1:8333"},
 		{id: aws, hosts: "s3.example", env: "AWS_ENDPOINT_URL=http://s3.example:8333", want: "s3.example:8333"},

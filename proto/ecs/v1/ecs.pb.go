@@ -14477,6 +14477,7 @@ type Identity struct {
 	Audience      string                 `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
 	TokenUrl      string                 `protobuf:"bytes,3,opt,name=token_url,json=tokenUrl,proto3" json:"token_url,omitempty"`
 	HeadersOnly   bool                   `protobuf:"varint,4,opt,name=headers_only,json=headersOnly,proto3" json:"headers_only,omitempty"`
+	HasDefault    bool                   `protobuf:"varint,5,opt,name=has_default,json=hasDefault,proto3" json:"has_default,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14535,6 +14536,13 @@ func (x *Identity) GetTokenUrl() string {
 func (x *Identity) GetHeadersOnly() bool {
 	if x != nil {
 		return x.HeadersOnly
+	}
+	return false
+}
+
+func (x *Identity) GetHasDefault() bool {
+	if x != nil {
+		return x.HasDefault
 	}
 	return false
 }
@@ -21197,12 +21205,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x01\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\baudience\x18\x02 \x01(\tR\baudience\x12\x1b\n" +
 	"\ttoken_url\x18\x03 \x01(\tR\btokenUrl\x12!\n" +
-	"\fheaders_only\x18\x04 \x01(\bR\vheadersOnly\"\xb9\x01\n" +
+	"\fheaders_only\x18\x04 \x01(\bR\vheadersOnly\x12\x1f\n" +
+	"\vhas_default\x18\x05 \x01(\bR\n" +
+	"hasDefault\"\xb9\x01\n" +
 	"\vSigningKeys\x12\x18\n" +
 	"\acurrent\x18\x01 \x01(\tR\acurrent\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12,\n" +
