@@ -28,18 +28,18 @@ func forTokenService(s *task.Spec, id task.Identity) string {
 	if s.Network == task.NetworkEgress {
 		return ""
 	}
-	var host, storage string
+	var host string
 	switch {
 	case id.IsCloud(task.IdentityGoogle):
-		host, storage = unreachableHost(s, id.TokenURL), "storage.googleapis.com"
+		host = unreachableHost(s, id.TokenURL)
 	case id.IsCloud(task.IdentityAWS):
-		host, storage = unreachableAWSHost(s), "the bucket's"
+		host = unreachableAWSHost(s)
 	}
 	if host == "" {
 		return ""
 	}
-	return fmt.Sprintf("the identity %s needs the token service %s, which the task cannot reach; allow it and the "+
-		"other hosts that the program calls, such as %s, with allow_hosts (--allow-host)", id.Name, host, storage)
+	return fmt.Sprintf("the identity %s needs the token service %s, which the task cannot reach; allow it, and the "+
+		"services that the program calls, with allow_hosts (--allow-host)", id.Name, host)
 }
 
 // unreachableAWSHost returns AWS's token service, unless the task may reach it.
