@@ -151,12 +151,20 @@ func (k *HostKeeper) keep(ctx context.Context, log *slog.Logger) (end func()) {
 	if !k.listed {
 		return func() {}
 	}
+	stop := inBackground(ctx, func(ctx context.Context) { k.follow(ctx, log) })
+	return func() {
+		stop()
+		k.update(func(s *hostState) { s.over = true })
+	}
+}
+
+// inBackground runs a function in a goroutine. stop cancels the function's context, and waits until it has returned.
+func inBackground(ctx context.Context, run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var following sync.WaitGroup
-	following.Go(func() { k.follow(ctx, log) })
+	var running sync.WaitGroup
+	running.Go(func() { run(ctx) })
 	return func() {
 		cancel()
-		following.Wait()
-		k.update(func(s *hostState) { s.over = true })
+		running.Wait()
 	}
 }

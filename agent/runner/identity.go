@@ -61,13 +61,7 @@ func (k *IdentityKeeper) keep(ctx context.Context, log *slog.Logger) (end func()
 	if !k.wanted {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var following sync.WaitGroup
-	following.Go(func() { k.follow(ctx, log) })
-	return func() {
-		cancel()
-		following.Wait()
-	}
+	return inBackground(ctx, func(ctx context.Context) { k.follow(ctx, log) })
 }
 
 // follow writes new tokens into the container until ctx ends. It retries, because a disk may be full for a while.

@@ -29,7 +29,8 @@ func TestAStepOfARotationThatWouldChangeNothingIsRefused(t *testing.T) {
 		step("begin", http.StatusOK, `"next"`)
 	}
 	step("finish", http.StatusConflict, "6 retired keys")
-	if got := apitest.DecodeAs[api.JWKS](t, w.Do(http.MethodGet, api.JWKSPath, "", "Authorization", "")); len(got.Keys) != 8 {
+	got := apitest.DecodeAs[api.JWKS](t, w.Do(http.MethodGet, api.JWKSPath, "", "Authorization", ""))
+	if len(got.Keys) != 8 {
 		t.Errorf("got %d keys, want the 8 that Google accepts", len(got.Keys))
 	}
 }

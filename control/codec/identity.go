@@ -27,7 +27,7 @@ func identities(o *strictjson.Fields) (all []task.Identity) {
 		case same < 0:
 			all = append(all, id)
 		case all[same] != id:
-			o.Faults.Add(at(o.At("identity"), i), "", "gives the token %s a second audience; choose another name", id.Name)
+			o.Faults.Add(at(o.At("identity"), i), "", "gives the token %s a second audience", id.Name)
 		}
 	}
 	return all

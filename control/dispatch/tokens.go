@@ -118,5 +118,6 @@ func (s *session) syncTokens(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		return nil, err
 	}
 	files := &ecsv1.IdentityFiles{Token: wire.FromAttemptID(attempt), Files: current.tokens.Files(&t.Spec)}
-	return current, s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Identity{Identity: files}}))
+	message := &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Identity{Identity: files}}
+	return current, s.stream.Send(s.message(message))
 }

@@ -142,7 +142,8 @@ func fromSigningKeys(k *SigningKeys) *ecsv1.SigningKeys {
 	if k == nil {
 		return nil
 	}
-	m := &ecsv1.SigningKeys{Current: k.Current, Next: k.Next, Recovery: k.recovery, Index: k.index, Confirmed: k.confirmed}
+	m := &ecsv1.SigningKeys{Current: k.Current, Next: k.Next, Recovery: k.recovery, Index: k.index,
+		Confirmed: k.confirmed}
 	for _, key := range k.Retired {
 		m.Retired = append(m.Retired, &ecsv1.RetiredKey{Seed: key.Seed, Until: wire.FromTime(key.Until)})
 	}

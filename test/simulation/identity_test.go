@@ -164,7 +164,7 @@ func TestARunningTaskFollowsTheIssuerAndTheQuota(t *testing.T) {
 		time.Sleep(time.Minute)
 		got, err := red.Get(ctx, queued.ID)
 		if c.must(err); got.Outcome != api.OutcomeStartFailed || !strings.Contains(got.Reason, "quota audiences") {
-			c.T.Errorf("the queued task: got %s (%s), want a failed start that names the quota", got.Outcome, got.Reason)
+			c.T.Errorf("the queued task: got %s (%s), want a failure that names the quota", got.Outcome, got.Reason)
 		}
 	})
 }

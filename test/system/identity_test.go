@@ -52,7 +52,8 @@ func TestIdentityTokens(t *testing.T) {
 
 // sandboxThroughFaults returns a sandbox whose token has stayed valid through each event that could end it.
 func (s identityStage) sandboxThroughFaults(t *testing.T) box {
-	b := s.openBox(t, api.TaskRequest{Identity: []string{"vault=" + vaultAudience}, Lease: api.Duration(2 * time.Minute)})
+	const lease = api.Duration(2 * time.Minute)
+	b := s.openBox(t, api.TaskRequest{Identity: []string{"vault=" + vaultAudience}, Lease: lease})
 	first := s.claims(t, b)
 	if first.Subject != s.subject || first.Task != b.ID() || first.Expiry.Sub(first.IssuedAt) > time.Hour {
 		t.Fatalf("got %+v, want the subject %s and the task %s for at most an hour", first, s.subject, b.ID())

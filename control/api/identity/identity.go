@@ -153,7 +153,7 @@ func (h *Resource) commandFor(step string) (cmd state.RotateSigningKey, _ error)
 	case step == api.RotationFinish && keys.Next == "":
 		refusal = "no rotation is in progress; `ecsctl identity rotate` begins one"
 	case step == api.RotationFinish && retired >= maxRetired:
-		refusal = fmt.Sprintf("%d retired keys are still published; wait until the oldest expires, within an hour", retired)
+		refusal = fmt.Sprintf("%d retired keys are still published; wait for up to an hour", retired)
 	case step == api.RotationFinish:
 		cmd.Finish = identity.Life
 	case keys.Next != "":

@@ -40,12 +40,14 @@ func (s Settings) Admit(t *task.Task, secretEnv []string) error {
 
 func namesRole(s *task.Spec, secretEnv []string) bool {
 	isRole := func(use task.SecretUse) bool { return use.Variable == roleVariable }
-	return task.SetsVariable(slices.Concat(s.Env, secretEnv), roleVariable) || slices.ContainsFunc(s.StoredSecrets, isRole)
+	hasValue := task.SetsVariable(slices.Concat(s.Env, secretEnv), roleVariable)
+	return hasValue || slices.ContainsFunc(s.StoredSecrets, isRole)
 }
 
 func refusal(entry int, text string) error {
 	fault := task.Fault{Pointer: fmt.Sprintf("/identity/%d", entry), Detail: text}
-	return &task.Error{Code: task.CodeInvalidTask, Message: "the task cannot get its identity", Faults: []task.Fault{fault}}
+	const message = "the task cannot get its identity"
+	return &task.Error{Code: task.CodeInvalidTask, Message: message, Faults: []task.Fault{fault}}
 }
 
 // Variables returns the variables, as KEY=value, that make the libraries of Google and AWS use a task's tokens.

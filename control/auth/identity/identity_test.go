@@ -36,8 +36,11 @@ func newIssuer(t *testing.T, s Settings) (*Issuer, *state.Store) {
 	box, err := seal.NewBox(make([]byte, seal.KeySize))
 	must(t, err)
 	entry := new(ecsv1.Entry)
-	set := state.ChangeSettings{Set: map[string]string{"identity_issuer": s.Issuer, "identity_google_provider": provider}}
-	for _, cmd := range []state.Command{state.Found{Cluster: clusterID}, state.UseLogVersion{LogVersion: version.Log}, set} {
+	for _, cmd := range []state.Command{
+		state.Found{Cluster: clusterID},
+		state.UseLogVersion{LogVersion: version.Log},
+		state.ChangeSettings{Set: map[string]string{"identity_issuer": s.Issuer, "identity_google_provider": provider}},
+	} {
 		entry.Commands = append(entry.Commands, state.ToWire(cmd, time.Now()))
 		entry.Commands[len(entry.Commands)-1].Rules = version.Log
 	}
@@ -50,8 +53,8 @@ func newIssuer(t *testing.T, s Settings) (*Issuer, *state.Store) {
 }
 
 func runningTask(identities ...task.Identity) *task.Task {
-	return &task.Task{ID: "t1", Batch: "b1", Owner: "team:red", State: task.Running, Attempts: []task.Attempt{{Number: 3}},
-		Spec: task.Spec{Identities: identities}}
+	return &task.Task{ID: "t1", Batch: "b1", Owner: "team:red", State: task.Running,
+		Attempts: []task.Attempt{{Number: 3}}, Spec: task.Spec{Identities: identities}}
 }
 
 // Google has copies of the public keys, so every later version must derive the same ones.
@@ -63,7 +66,8 @@ func TestTheFirstKeyNeverChanges(t *testing.T) {
 		t.Errorf("got the key %s, want %s", got.Keys[0].JWK.ID, want)
 	}
 	const name = "01jh2v6x0c8m4k7q9r3t5w1y2z"
-	if got.Issuer != "https://"+name+".ecs.internal" || got.Subject != "spiffe://"+name+"/team/red" || !got.DefaultIssuer {
+	if got.Issuer != "https://"+name+".ecs.internal" || got.Subject != "spiffe://"+name+"/team/red" ||
+		!got.DefaultIssuer {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -103,13 +107,14 @@ func TestACopySignsWithAnotherIssuerAndKey(t *testing.T) {
 }
 
 func TestTheCloudsGetTheirFilesAndVariables(t *testing.T) {
-	settings := Settings{GoogleProvider: provider, GoogleTokenURL: "https://sts.example/token", AWSRolePrefix: "role/ecs-"}
+	settings := Settings{GoogleProvider: provider, GoogleTokenURL: "https://sts.example", AWSRolePrefix: "role/ecs-"}
 	issuer, _ := newIssuer(t, settings)
 	job := runningTask(task.Identity{Name: "google", Audience: "an earlier default", HasDefault: true},
 		task.Identity{Name: "aws", HasDefault: true})
 	must(t, settings.Admit(job, nil))
 	variables := issuer.Variables(job)
-	for _, want := range []string{"GOOGLE_APPLICATION_CREDENTIALS=/.ecs/identity/google.json", "AWS_ROLE_ARN=role/ecs-red"} {
+	wanted := []string{"GOOGLE_APPLICATION_CREDENTIALS=/.ecs/identity/google.json", "AWS_ROLE_ARN=role/ecs-red"}
+	for _, want := range wanted {
 		if !slices.Contains(variables, want) {
 			t.Errorf("got %q, want %s", variables, want)
 		}
@@ -120,7 +125,8 @@ func TestTheCloudsGetTheirFilesAndVariables(t *testing.T) {
 		TokenURL string `json:"token_url"`
 	}
 	must(t, json.Unmarshal([]byte(files["google.json"]), &config))
-	if len(files) != 3 || files["aws"] != "a" || config.Audience != provider || config.TokenURL != settings.GoogleTokenURL {
+	if len(files) != 3 || files["aws"] != "a" || config.Audience != provider ||
+		config.TokenURL != settings.GoogleTokenURL {
 		t.Errorf("got %q", files)
 	}
 

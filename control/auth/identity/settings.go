@@ -28,8 +28,8 @@ func (s *Settings) Define(fs *flag.FlagSet) {
 		"tasks with the identity google, as ecsctl identity setup google prints it")
 	fs.StringVar(&s.GoogleTokenURL, "identity-google-token-url", "https://sts.googleapis.com/v1/token",
 		"`URL` at which tasks with the identity google exchange their token, such as a regional or private endpoint")
-	fs.StringVar(&s.AWSRolePrefix, "identity-aws-role-prefix", "", "`ARN` that, followed by the name of a team, is the "+
-		"role of its tasks with the identity aws, such as arn:aws:iam::123456789012:role/ecs-")
+	fs.StringVar(&s.AWSRolePrefix, "identity-aws-role-prefix", "", "`ARN` that, followed by the name of a team, "+
+		"is the role of its tasks with the identity aws, such as arn:aws:iam::123456789012:role/ecs-")
 }
 
 // maxURL keeps tokens and tasks small. It is the longest issuer that AWS accepts.

@@ -26,7 +26,8 @@ func TestATaskThatCannotReachItsTokenServiceIsWarned(t *testing.T) {
 		{id: task.Identity{Name: "vault"}},
 		{id: task.Identity{Name: "aws", HeadersOnly: true}},
 	} {
-		s := task.Spec{Identities: []task.Identity{c.id}, AllowHosts: strings.Fields(c.hosts), Env: strings.Fields(c.env)}
+		s := task.Spec{Identities: []task.Identity{c.id}, Env: strings.Fields(c.env)}
+		s.AllowHosts = strings.Fields(c.hosts)
 		got := strings.Join(Warnings(&s), "")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
