@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/auth/identity"
+	"ecs/control/auth/idtoken"
 	"ecs/control/batch"
 	"ecs/control/batch/schedule"
 	"ecs/control/cluster/ca"
@@ -143,6 +145,7 @@ func New(cfg Config) (*Server, error) {
 
 	if cfg.Auth == nil {
 		s.keyring = auth.NewKeyring(cfg.Keys, access.Role(s.settings.Current().HtpasswdRole.Value), s.peers)
+		s.keyring.AcceptPersons(cfg.Seal.MAC)
 		s.keyring.LogTo(cfg.Log)
 		s.cfg.Auth = s.keyring
 	}
@@ -208,6 +211,8 @@ func (s *Server) createAPI() {
 		History: s.history, Logs: relay.NewLogs(cfg.ID, cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Log: cfg.Log, Audit: cfg.Audit, Stats: cfg.Metrics, Metrics: cfg.MetricsHandler,
 	}
+	services.IDTokens = idtoken.NewVerifier(http.DefaultTransport, time.Now, cfg.Log)
+	services.OwnIssuer = func() string { return s.issuer.URL(s.store.Snapshot()) }
 	services.Webhooks.Tries = s.webhooks.LeadersTries(s.peers)
 	if cfg.Traces != nil { // a nil pointer in an interface is not nil
 		services.Traces = cfg.Traces

@@ -22,6 +22,7 @@ import (
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/keys"
 	"ecs/cmd/ecsctl/link"
+	"ecs/cmd/ecsctl/login"
 	"ecs/cmd/ecsctl/mcp"
 	"ecs/cmd/ecsctl/nodes"
 	"ecs/cmd/ecsctl/run"
@@ -35,11 +36,11 @@ import (
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
 		run.Command, batch.Command, schedules.Command, run.Attach, run.Exec, forward.Command, link.Command, dashboard.Command, contexts.Command, images.Command, images.Build, images.Commit,
-		secrets.Command, identity.Command, mcp.Command, e2b.Command,
+		login.Command, secrets.Command, identity.Command, mcp.Command, e2b.Command,
 		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork, tasks.Network,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{
-		cluster.Command, nodes.Command, keys.Command, usage.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,
+		cluster.Command, nodes.Command, keys.Command, keys.Access, usage.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,
 	}},
 	{Title: "Setting up a cluster", Commands: []cli.Command{
 		dev.Command, dep.Command, cluster.Join, cluster.Leave, ca.Command, keys.Creds,

@@ -30,6 +30,7 @@ import (
 	"ecs/control/api/images"
 	"ecs/control/api/join"
 	"ecs/control/api/keys"
+	"ecs/control/api/login"
 	"ecs/control/api/logs"
 	"ecs/control/api/network"
 	"ecs/control/api/nodes"
@@ -47,6 +48,7 @@ import (
 	"ecs/control/api/webhooks"
 	"ecs/control/auth"
 	"ecs/control/auth/identity"
+	"ecs/control/auth/idtoken"
 	"ecs/control/batch/schedule"
 	"ecs/control/intake"
 	"ecs/control/limit"
@@ -103,6 +105,9 @@ type Services struct {
 	Rotate    func(ctx context.Context, by string) error
 	Version   string
 
+	IDTokens  *idtoken.Verifier
+	OwnIssuer func() string // returns the issuer of the tokens of tasks; may be nil
+
 	History *history.History
 	Logs    logs.Backend
 	Log     *slog.Logger
@@ -153,6 +158,8 @@ func New(s Services, callers auth.Authenticator) *Handler {
 		&store.Resource{Env: env, Store: s.Admission.Objects, Monitor: s.Monitor, Copier: s.Copier, Cleaner: s.Cleaner},
 		&cluster.Resource{Env: env, Cluster: s.Cluster, Upgrader: s.Upgrader, Settings: s.Settings, Metrics: s.Metrics, Rotate: s.Rotate, Backups: s.Backups},
 		&keys.Resource{Env: env, Keys: s.Keys},
+		&login.Resource{Env: env, Gate: gate, Verifier: s.IDTokens, MAC: tokens.MAC, OwnIssuer: s.OwnIssuer,
+			Syncs: limit.New(limit.MaxCallers)},
 		&join.Resource{Env: env, Authority: s.Authority, Cluster: s.Cluster, Guesses: limit.New(limit.MaxCallers)},
 		&v1.Resource{Env: env, Output: output, Cluster: s.Cluster, Version: s.Version, Waiting: &h.v1Waiting},
 		sessions,

@@ -26,6 +26,7 @@ import (
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
 	"ecs/test/fake/apitest"
+	"ecs/test/fake/issuer"
 	"ecs/test/fake/layers"
 )
 
@@ -156,7 +157,20 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"GET /v2/keys/{id}":            withNewKey(get, ""),
 		"GET /v2/keys/{id}/dependents": withNewKey(get, "/dependents"),
 		"POST /v2/keys/{id}/rotate":    withNewKey(post, "/rotate"),
-		"GET /v2/join/tokens":          call(get, "/v2/join/tokens", ""),
+		"GET /v2/access":               call(get, "/v2/access", ""),
+		"POST /v2/access/blocks":       call(post, "/v2/access/blocks", `{"person":"eve"}`),
+		"DELETE /v2/access/blocks": func() int {
+			w.Do(post, "/v2/access/blocks", `{"person":"eve"}`)
+			return w.Do(del, "/v2/access/blocks?person=eve", "").Status
+		},
+		"PUT /v2/access/rules/{name}": call(http.MethodPut, "/v2/access/rules/a",
+			`{"issuer":"https://id.test","audience":"ecs","domain":"a.test","team":"a","role":"run"}`),
+		"POST /v2/login": func() int {
+			id := issuer.Start(w.T)
+			w.Do(http.MethodPut, "/v2/access/rules/b", id.Rule(`"domain":"example.com"`))
+			return w.Do(post, "/v2/login", `{"token":"`+id.TokenOf("ann@example.com")+`"}`).Status
+		},
+		"GET /v2/join/tokens": call(get, "/v2/join/tokens", ""),
 		"DELETE /v2/join/tokens/{id}": func() int {
 			made := apitest.DecodeAs[api.IssuedToken](w.T, w.Do(post, "/v2/join/tokens", `{"role":"agent"}`))
 			return w.Do(del, "/v2/join/tokens/"+apitest.TokenID(w.T, made.Token), "").Status

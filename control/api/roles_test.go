@@ -84,6 +84,8 @@ func allowedCallers() map[string]string {
 		"POST /v2/nodes/:id/leave": adminsOnly, "POST /v2/cluster/gossip-key": adminsOnly, "POST /v2/cluster/upgrade": adminsOnly,
 		"GET /v2/keys": adminsOnly, "POST /v2/keys": adminsOnly, "PATCH /v2/keys/:id": adminsOnly, "DELETE /v2/keys/:id": adminsOnly,
 		"GET /v2/keys/:id": readers, "POST /v2/keys/:id/rotate": runners, "GET /v2/keys/:id/dependents": adminsOnly,
+		"POST /v2/login": anybody, "GET /v2/access": adminsOnly, "PUT /v2/access/rules/:name": adminsOnly,
+		"POST /v2/access/blocks": adminsOnly, "DELETE /v2/access/blocks": adminsOnly,
 		"GET /v2/join/tokens": adminsOnly, "POST /v2/join/tokens": adminsOnly, "DELETE /v2/join/tokens/:id": adminsOnly,
 		"GET /v2/revocations": adminsOnly, "POST /v2/revocations": adminsOnly,
 	}

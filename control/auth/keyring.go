@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	// maxSecret is the maximum length of keys and secrets, in bytes.
+	// maxSecret and maxKey are the maximum lengths of secrets and keys, in bytes.
 	maxSecret = 256
+	maxKey    = access.MaxPersonKey
 	// maxRemembered limits how many verified pairs of key and secret are remembered.
 	maxRemembered = 2 * state.MaxKeys
 	// An address may send guessBurst wrong secrets at once, then guessesPerMinute.
@@ -99,6 +100,8 @@ type Keyring struct {
 	now    func() time.Time
 	passed passedDeadlines
 
+	personMAC MAC // nil: the secrets of people are refused
+
 	macKey   []byte // key of the MACs in verified
 	mu       sync.Mutex
 	verified map[string][sha256.Size]byte // by API key
@@ -149,22 +152,23 @@ func (k *Keyring) holder(key string, position int) (who access.Principal, stamp 
 // Remembered accepts a key and its secret if checking them takes only microseconds, because the
 // secret has a fast hash or was verified before. Otherwise the caller must use Authenticate.
 func (k *Keyring) Remembered(key, secret string) (access.Principal, bool) {
-	if k.Behind() || len(key) > maxSecret || len(secret) > maxSecret {
+	if k.Behind() || len(key) > maxKey || len(secret) > maxSecret {
 		return access.Principal{}, false
 	}
 	for _, e := range k.find(key) {
 		if e.slow && k.isVerified(key, k.mac(key, secret, e.stored)) || !e.slow && e.matches(secret) {
-			return e.Principal, true
+			return e.callerWith(secret), true
 		}
 	}
 	return access.Principal{}, false
 }
 
 // StillValid reports whether an authenticated caller's key and secret are still valid, with the same
-// rights. Its limits may have changed.
+// rights. Its limits may have changed. A person's request outlasts the secret with which it began, so that a renewal
+// interrupts nothing.
 func (k *Keyring) StillValid(who access.Principal) bool {
 	return slices.ContainsFunc(k.find(who.Key), func(e entry) bool {
-		who.Limits, who.OldSecret = e.Limits, e.OldSecret
+		who.Limits, who.OldSecret, who.Until = e.Limits, e.OldSecret, e.Until
 		return e.Principal == who
 	})
 }
@@ -238,7 +242,7 @@ func (k *Keyring) mayGuess(a Attempt) error {
 
 // check returns the principal of the entry that matches a secret.
 func (k *Keyring) check(ctx context.Context, a Attempt, entries []entry) (access.Principal, error) {
-	if len(a.Key) > maxSecret || len(a.Secret) > maxSecret {
+	if len(a.Key) > maxKey || len(a.Secret) > maxSecret {
 		return access.Principal{}, ErrWrongSecret
 	}
 	for _, e := range entries {
@@ -246,7 +250,7 @@ func (k *Keyring) check(ctx context.Context, a Attempt, entries []entry) (access
 			return k.checkSlowly(ctx, a, e)
 		}
 		if e.matches(a.Secret) {
-			return e.Principal, nil
+			return e.callerWith(a.Secret), nil
 		}
 	}
 	return access.Principal{}, ErrWrongSecret

@@ -76,6 +76,7 @@ func Holders(keys Authenticator, key string) iter.Seq2[string, access.Principal]
 func CreatorOf(keys Authenticator, t *access.Token) (_ access.Principal, ok bool) {
 	for _, who := range Holders(keys, t.CreatedBy) {
 		if t.MadeBy(who) {
+			who.Until = t.SessionUntil
 			return who, true
 		}
 	}

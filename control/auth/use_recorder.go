@@ -34,6 +34,7 @@ func NewUseRecorder(s Writer) *UseRecorder {
 
 // Used notes that a request was made with a key. It does not block.
 func (u *UseRecorder) Used(key string) {
+	key = access.StoredKey(key) // there is no limit on the number of people
 	today := access.DayOf(time.Now())
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -36,6 +36,12 @@ func (k *Keyring) validSecretsOf(key *access.Key) []entry {
 	if !key.Counts() || k.hasExpired(key) {
 		return nil
 	}
+	if key.Person != "" {
+		return []entry{k.personEntry(key)}
+	}
+	if key.Rule != nil { // only the keys that are derived from a rule have secrets
+		return nil
+	}
 	valid := []entry{storedEntry(key, key.Hash)}
 	if key.FormerHash != "" && !k.passed.check(deadlineName{key: key.ID, isOverlap: true}, key.FormerUntil, k.now()) {
 		valid = append(valid, storedEntry(key, key.FormerHash))
@@ -50,7 +56,10 @@ func storedEntry(key *access.Key, hash string) entry {
 }
 
 func (k *Keyring) hasExpired(key *access.Key) bool {
-	return key.Expired || !key.ExpiresAt.IsZero() && k.passed.check(deadlineName{key: key.ID}, key.ExpiresAt, k.now())
+	if key.Expired || key.ExpiresAt.IsZero() {
+		return key.Expired
+	}
+	return k.passed.check(deadlineName{key: access.StoredKey(key.ID)}, key.ExpiresAt, k.now())
 }
 
 // passedDeadlines remembers the deadlines that this node has seen pass, so that a clock that is set back revives no
@@ -87,13 +96,18 @@ func pauseUntil(deadline, now time.Time) time.Duration {
 
 // ExpiredError refuses the right secret of a key that has expired. It wraps ErrWrongSecret.
 type ExpiredError struct {
-	Key string
-	At  time.Time
+	Key     string
+	At      time.Time
+	OfLogin bool // the secret is from a login
 }
 
 func (e *ExpiredError) Error() string {
+	at := e.At.UTC().Format("2006-01-02 at 15:04:05 UTC")
+	if e.OfLogin {
+		return fmt.Sprintf("the credential expired on %s; log in again with `ecsctl login`", at)
+	}
 	return fmt.Sprintf("the key expired on %s; an admin can extend it with `ecsctl keys update %s --expires DURATION`",
-		e.At.UTC().Format("2006-01-02 at 15:04:05 UTC"), e.Key)
+		at, e.Key)
 }
 
 func (e *ExpiredError) Unwrap() error { return ErrWrongSecret }
@@ -105,6 +119,9 @@ func (k *Keyring) expiredOr(a Attempt, refusal error) error {
 		return refusal
 	}
 	key := k.record.Snapshot().Key(a.Key)
+	if key != nil && key.Person != "" && k.isPersonSecret(key, a.Secret) && !k.now().Before(endOfSecret(a.Secret)) {
+		return &ExpiredError{Key: key.ID, At: endOfSecret(a.Secret), OfLogin: true}
+	}
 	if key == nil || !key.Counts() || !k.hasExpired(key) {
 		return refusal
 	}

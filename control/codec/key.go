@@ -58,6 +58,9 @@ func RenderKey(k *access.Key, now time.Time) api.Key {
 		Ceilings: renderCeilings(&k.Ceilings), CreatedAt: k.CreatedAt, CreatedBy: k.CreatedBy,
 		RevokedAt: k.RevokedAt, RevokedBy: k.RevokedBy,
 		ExpiresAt: k.ExpiresAt, Expired: k.ExpiredAt(now), RotatedAt: k.RotatedAt, RotatedBy: k.RotatedBy}
+	if k.Rule != nil {
+		v.Issuer = k.Rule.Issuer
+	}
 	if now.Before(k.FormerUntil) {
 		v.OverlapUntil = k.FormerUntil
 	}

@@ -18,20 +18,22 @@ type accessRecord struct {
 	ceilings tree.Radix[*access.Ceilings] // of the keys, by owner; only owners that have some
 	tokens   tree.Radix[*access.Token]    // by Hash
 	revoked  tree.Radix[*access.Revoked]  // by revokedKey
+	rules    tree.Radix[*access.Key]      // the keys that are access rules and are not revoked, by ID
+	blocks   tree.Radix[*access.Block]    // by Person
 }
 
 func emptyAccess() accessRecord {
 	return accessRecord{keysByID: tree.NewRadix[*access.Key](), ceilings: tree.NewRadix[*access.Ceilings](),
-		tokens: tree.NewRadix[*access.Token](), revoked: tree.NewRadix[*access.Revoked]()}
+		tokens: tree.NewRadix[*access.Token](), revoked: tree.NewRadix[*access.Revoked](),
+		rules: tree.NewRadix[*access.Key](), blocks: tree.NewRadix[*access.Block]()}
 }
 
-// Key finds an API key, including revoked ones, or returns nil.
+// Key finds an API key, including revoked ones and those of people (see access.Rule), or returns nil.
 func (sn *Snapshot) Key(id string) *access.Key {
-	k, _ := sn.keysByID.Get([]byte(id))
-	return k
+	return findKey(sn.keysByID, sn.blocks, sn.cluster, id)
 }
 
-// Keys iterates over all API keys, by ID.
+// Keys iterates over all stored API keys, by ID.
 func (sn *Snapshot) Keys() iter.Seq[*access.Key] { return sn.keysByID.Values(nil) }
 
 // KeyCount is the number of API keys, including revoked ones.
@@ -96,6 +98,11 @@ func (a accessRecord) records() iter.Seq[*ecsv1.SnapshotRecord] {
 				return
 			}
 		}
+		for b := range a.blocks.Values(nil) {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_PersonBlock{PersonBlock: wire.FromBlock(b)}}) {
+				return
+			}
+		}
 	}
 }
 
@@ -105,14 +112,18 @@ type accessChange struct {
 	ceilings tree.Txn[*access.Ceilings]
 	tokens   tree.Txn[*access.Token]
 	revoked  tree.Txn[*access.Revoked]
+	rules    tree.Txn[*access.Key]
+	blocks   tree.Txn[*access.Block]
 }
 
 func (a accessRecord) change() accessChange {
-	return accessChange{keysByID: a.keysByID.Txn(), ceilings: a.ceilings.Txn(), tokens: a.tokens.Txn(), revoked: a.revoked.Txn()}
+	return accessChange{keysByID: a.keysByID.Txn(), ceilings: a.ceilings.Txn(), tokens: a.tokens.Txn(), revoked: a.revoked.Txn(),
+		rules: a.rules.Txn(), blocks: a.blocks.Txn()}
 }
 
 func (a accessChange) commit() accessRecord {
-	return accessRecord{keysByID: a.keysByID.Commit(), ceilings: a.ceilings.Commit(), tokens: a.tokens.Commit(), revoked: a.revoked.Commit()}
+	return accessRecord{keysByID: a.keysByID.Commit(), ceilings: a.ceilings.Commit(), tokens: a.tokens.Commit(), revoked: a.revoked.Commit(),
+		rules: a.rules.Commit(), blocks: a.blocks.Commit()}
 }
 
 func (a accessChange) notify() {
@@ -125,6 +136,8 @@ func (a accessChange) clear() {
 	a.ceilings.Clear()
 	a.tokens.Clear()
 	a.revoked.Clear()
+	a.rules.Clear()
+	a.blocks.Clear()
 }
 
 func (c *change) readKey(m *ecsv1.SnapshotRecord) error {

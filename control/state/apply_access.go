@@ -65,6 +65,11 @@ type RevokeCertificate struct {
 
 func (cmd PutKey) apply(c *change) Outcome {
 	k := cmd.Key
+	k.Rule = nil // only PutAccessRule stores one
+	return c.createKey(k, cmd.First)
+}
+
+func (c *change) createKey(k access.Key, isFirst bool) Outcome {
 	if k.ID == "" || k.Hash == "" {
 		return refuse(task.CodeBadRequest, "a key needs an id and a hash")
 	}
@@ -89,7 +94,7 @@ func (cmd PutKey) apply(c *change) Outcome {
 	}
 	valid, mate := 0, (*access.Key)(nil)
 	for _, known := range valuesOf(keys) {
-		if cmd.First {
+		if isFirst {
 			return refuse(task.CodeStale, "the first key exists already")
 		}
 		if known.Counts() {
@@ -139,7 +144,7 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 	var oldest *access.Key
 	for _, k := range valuesOf(keys) {
 		switch {
-		case k.ValidAt(c.now) && k.Role == access.Admin:
+		case k.IsAdminAt(c.now):
 			admins++
 		case !k.Counts():
 			revoked++
@@ -148,7 +153,7 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 			}
 		}
 	}
-	if old.Role == access.Admin && old.ValidAt(c.now) && admins == 1 {
+	if old.IsAdminAt(c.now) && admins == 1 {
 		return refuse(task.CodeLastAdmin, "this is the only admin key; create another one first")
 	}
 	if revoked >= maxRevokedKeys {
@@ -180,7 +185,7 @@ func (cmd PutToken) apply(c *change) Outcome {
 		t.ExpiresAt = c.now.Add(cmd.TTL)
 	}
 	if c.logVersion < LogVersionKeyLifetimes {
-		t.Proof = [32]byte{}
+		t.Proof, t.SessionUntil = [32]byte{}, time.Time{}
 	}
 	t.Spends = nil
 	tokens := c.access.tokens
@@ -298,6 +303,10 @@ func accessToWire(c Command, m *ecsv1.Command) {
 	case RotateKey:
 		m.Kind = &ecsv1.Command_RotateKey{RotateKey: &ecsv1.RotateKey{Id: c.ID, Hash: c.Hash, Overlap: int64(c.Overlap),
 			By: c.By, Proof: c.Proof[:]}}
+	case PutAccessRule:
+		m.Kind = &ecsv1.Command_PutAccessRule{PutAccessRule: wire.FromKey(&c.Key)}
+	case SetBlock:
+		m.Kind = &ecsv1.Command_SetBlock{SetBlock: wire.FromBlock(&c.Block)}
 	case ExpireKeys:
 		m.Kind = &ecsv1.Command_ExpireKeys{ExpireKeys: &ecsv1.ExpireKeys{}}
 	case NoteKeyUse:
@@ -328,6 +337,10 @@ func accessFromWire(m *ecsv1.Command) Command {
 		r := k.RotateKey
 		return RotateKey{ID: r.GetId(), Hash: r.GetHash(), Overlap: time.Duration(r.GetOverlap()), By: r.GetBy(),
 			Proof: wire.ToSum(r.GetProof())}
+	case *ecsv1.Command_PutAccessRule:
+		return PutAccessRule{Key: *cmp.Or(wire.ToKey(k.PutAccessRule), &access.Key{})}
+	case *ecsv1.Command_SetBlock:
+		return SetBlock{Block: wire.ToBlock(k.SetBlock)}
 	case *ecsv1.Command_ExpireKeys:
 		return ExpireKeys{}
 	case *ecsv1.Command_NoteKeyUse:

@@ -61,7 +61,7 @@ func (cmd AdoptSchedule) apply(c *change) Outcome {
 	case s.Input.ID() != cmd.Input:
 		return refuse(task.CodeStale, "the schedule has just been replaced; look at it, and try again")
 	}
-	if k, ok := c.access.keysByID.Get([]byte(cmd.Key)); ok && !k.Counts() {
+	if c.isRevoked(cmd.Key) {
 		return refuse(task.CodeForbidden, "the key has just been revoked")
 	}
 	next, template := *s, *s.Input.Template
@@ -263,10 +263,10 @@ func (c *change) recoverSchedules() {
 	}
 }
 
-// silenceSchedulesOf removes the webhooks from the schedules of an API key.
-func (c *change) silenceSchedulesOf(key string) {
+// silenceSchedulesOf removes the webhooks from the schedules of the chosen API keys.
+func (c *change) silenceSchedulesOf(isChosen func(key string) bool) {
 	for _, s := range slices.Collect(c.schedules.current().All()) {
-		if s.Input.Template.Submitter() != key {
+		if !isChosen(s.Input.Template.Submitter()) {
 			continue
 		}
 		template := *s.Input.Template

@@ -67,6 +67,7 @@ func refuseUnlimitedHosts(c *access.Ceilings) error {
 // putKey stores a key, and its ceilings under the name of its owner.
 func (a accessChange) putKey(k *access.Key) {
 	a.keysByID.Insert([]byte(k.ID), k)
+	indexRule(a.rules, k)
 	if owner := []byte(k.Owner()); k.Ceilings.None() {
 		a.ceilings.Delete(owner)
 	} else {

@@ -110,7 +110,7 @@ func (c *change) refuseForbidden(t *task.Task) error {
 	if c.logVersion < logVersionCeilings {
 		return nil
 	}
-	if k, ok := c.access.keysByID.Get([]byte(t.Submitter())); ok && !k.Counts() && c.logVersion >= LogVersionStopKey {
+	if c.isRevoked(t.Submitter()) && c.logVersion >= LogVersionStopKey {
 		return &task.Error{Code: task.CodeForbidden, Message: "the key has just been revoked"}
 	}
 	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))

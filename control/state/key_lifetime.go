@@ -115,7 +115,8 @@ func (sn *Snapshot) NextKeyExpiry() (next time.Time, ok bool) {
 	return next, ok
 }
 
-// NoteKeyUse sets access.Key.LastUsed to the day of the command. It ignores unknown keys.
+// NoteKeyUse sets access.Key.LastUsed to the day of the command. It ignores unknown keys. The use of a person's key
+// counts for its rule.
 type NoteKeyUse struct {
 	IDs []string
 }
@@ -126,7 +127,7 @@ func (cmd NoteKeyUse) apply(c *change) Outcome {
 	}
 	day := access.DayOf(c.now)
 	for _, id := range cmd.IDs {
-		if old, ok := c.access.keysByID.Get([]byte(id)); ok && !old.LastUsed.Equal(day) {
+		if old, ok := c.access.keysByID.Get([]byte(access.StoredKey(id))); ok && !old.LastUsed.Equal(day) {
 			k := *old
 			k.LastUsed = day
 			c.access.putKey(&k)

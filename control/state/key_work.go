@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"ecs/internal/access"
 	"ecs/internal/task"
 )
 
@@ -16,17 +17,17 @@ type Work struct {
 // WorkOf returns the work of an API key, without that of the other keys of its team.
 func (sn *Snapshot) WorkOf(key string) (w Work) {
 	for t := range sn.Unfinished() {
-		if t.Submitter() == key && t.Batch == "" {
+		if access.Covers(key, t.Submitter()) && t.Batch == "" {
 			w.Tasks++
 		}
 	}
 	for b := range sn.Batches() {
-		if b.Template.Submitter() == key && !b.Finished() {
+		if access.Covers(key, b.Template.Submitter()) && !b.Finished() {
 			w.Batches++
 		}
 	}
 	for d := range sn.deliveries.all.Values(nil) {
-		if d.Submitter() == key {
+		if access.Covers(key, d.Submitter()) {
 			w.Deliveries++
 		}
 	}
@@ -37,13 +38,18 @@ func (sn *Snapshot) WorkOf(key string) (w Work) {
 // LogVersionStopKey, it returns the team.
 func (d *Delivery) Submitter() string { return cmp.Or(d.SubmittedBy, d.Owner) }
 
-// stopWorkOf cancels the tasks and batches of an API key, and removes its webhooks. The programs get no
-// grace period, because whoever has stolen the key may have chosen a long one.
+// stopWorkOf stops the work of an API key, or of all who have logged in under an access rule.
 func (c *change) stopWorkOf(key string) {
+	c.stopWork(func(submitter string) bool { return access.Covers(key, submitter) })
+}
+
+// stopWork cancels the tasks and batches of the chosen API keys, and removes their webhooks. The programs get no
+// grace period, because whoever has stolen the key may have chosen a long one.
+func (c *change) stopWork(isChosen func(key string) bool) {
 	const reason = "cancelled because its key was revoked"
-	c.silenceSchedulesOf(key)
+	c.silenceSchedulesOf(isChosen)
 	for _, b := range valuesOf(c.batches.byID) {
-		if b.Template.Submitter() == key {
+		if isChosen(b.Template.Submitter()) {
 			template := *b.Template
 			template.Webhook = nil // also of a finished batch, whose retry would use it
 			c.batches.change(b.ID()).Template = &template
@@ -51,7 +57,7 @@ func (c *change) stopWorkOf(key string) {
 		}
 	}
 	for _, t := range valuesOf(c.tasks) {
-		if t.Submitter() != key {
+		if !isChosen(t.Submitter()) {
 			continue
 		}
 		if len(t.Webhook) > 0 && t.State != task.Pending { // the delivery of a pending one is removed below
@@ -62,7 +68,7 @@ func (c *change) stopWorkOf(key string) {
 		Stop{Task: t.ID, Outcome: task.Cancelled, Reason: reason, Grace: task.NoGrace}.apply(c)
 	}
 	for _, d := range slices.Collect(c.deliveries.all.Values(nil)) {
-		if d.Submitter() == key {
+		if isChosen(d.Submitter()) {
 			c.deliveries.remove(d.DeliveryID)
 		}
 	}

@@ -17,23 +17,31 @@ const LogVersionLinks = 7
 
 // Limits on the links that have not expired, whether or not they were used.
 const (
-	maxOwnLinks = 20
-	maxLinks    = 10_000
+	maxOwnLinks  = 20
+	maxRuleLinks = 500 // of all who have logged in under one access rule
+	maxLinks     = 10_000
 )
 
 // roomForLink removes the links that have expired, and refuses one more of that key beyond the limits.
 func (c *change) roomForLink(key string) error {
-	all, own := 0, 0
+	all, own, ofRule := 0, 0, 0
+	rule := access.StoredKey(key)
 	for _, t := range valuesOf(c.access.tokens) {
 		switch {
 		case t.Role != RoleLink:
 		case !t.ExpiresAt.After(c.now):
 			c.access.tokens.Delete(t.Hash[:])
 		case t.CreatedBy == key:
-			all, own = all+1, own+1
+			all, own, ofRule = all+1, own+1, ofRule+1
+		case access.Covers(rule, t.CreatedBy):
+			all, ofRule = all+1, ofRule+1
 		default:
 			all++
 		}
+	}
+	if ofRule >= maxRuleLinks {
+		const text = "the people of one access rule may create %d links to the dashboard in a minute; try again in a minute"
+		return &task.Error{Code: task.CodeTooMany, Message: fmt.Sprintf(text, maxRuleLinks)}
 	}
 	if own >= maxOwnLinks || all >= maxLinks {
 		return &task.Error{Code: task.CodeTooMany, Message: fmt.Sprintf(

@@ -149,6 +149,9 @@ const LogVersionPools = 10
 // LogVersionIdentity is the first log version with RotateSigningKey and with a ceiling on audiences.
 const LogVersionIdentity = 10
 
+// LogVersionAccessRules is the first log version with PutAccessRule, SetBlock and access.Token.SessionUntil.
+const LogVersionAccessRules = 10
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

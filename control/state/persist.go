@@ -38,7 +38,7 @@ func (sn *Snapshot) format() uint32 {
 }
 
 // Write writes the whole state: a header, the nodes by ID, stored images and logins, the batches and then the inputs by ID, the schedules,
-// the tasks by Seq, the prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, backups, secrets, and the gossip key ring
+// the tasks by Seq, the prewarm requests by image, then keys, tokens, revoked certificates, blocks, deliveries, usage, backups, secrets, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error { return sn.WriteWithHistory(w, nil) }
@@ -65,6 +65,8 @@ func (sn *Snapshot) WriteWithHistory(w io.Writer, history []*ecsv1.OwnerHistory)
 		Keys:    uint64(sn.keysByID.Len()),
 		Tokens:  uint64(sn.tokens.Len()),
 		Revoked: uint64(sn.revoked.Len()),
+
+		PersonBlocks: uint64(sn.blocks.Len()),
 
 		Deliveries: uint64(sn.DeliveryCount()),
 
@@ -236,6 +238,7 @@ func (c *change) read(r *bufio.Reader) error {
 		{header.GetKeys(), "key", c.readKey},
 		{header.GetTokens(), "token", c.readToken},
 		{header.GetRevoked(), "revoked certificate", c.readRevoked},
+		{header.GetPersonBlocks(), "block of a person", c.readBlock},
 		{header.GetDeliveries(), "delivery", c.readDelivery},
 		{header.GetUsage(), "day of usage", c.readUsage},
 		{header.GetBackupRecords(), "record of a backup", c.readBackupRecord},

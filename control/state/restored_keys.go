@@ -56,6 +56,7 @@ func (m *merge) apply(c *change) Outcome {
 	for _, k := range revoked[:max(0, len(revoked)-maxRevokedKeys)] {
 		c.access.dropKey(k)
 	}
+	m.blocks(c)
 	m.certificates(c)
 	m.links(c)
 	m.signingKeys(c)

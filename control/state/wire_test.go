@@ -93,6 +93,8 @@ func everyCommand() []state.Command {
 		state.ChangeSettings{Set: map[string]string{"a": "1"}, Unset: []string{"b"}, By: "k1"},
 		state.NoteLocalSettings{Node: "c1", Members: []string{"c1"}, Settings: state.LocalSettings{Name: "m1", Values: map[string]string{"a": "2"}, Problem: "p", RPCAddr: "m1:7448"}},
 		state.RevokeKey{ID: "k2", By: "k1", Stop: true},
+		aRule("0123456789abcdef", "example.com"),
+		state.SetBlock{Block: access.Block{Person: "ann", Lifted: true, Stopped: true, ChangedBy: "k1"}},
 		state.RotateKey{ID: "k2", Hash: "h", Overlap: time.Hour, By: "k1", Proof: [32]byte{1}},
 		state.ExpireKeys{},
 		state.NoteKeyUse{IDs: []string{"k1", "k2"}},

@@ -85,6 +85,10 @@ type Principal struct {
 	Proof [32]byte
 	// OldSecret says that a rotation had replaced the secret when it was checked.
 	OldSecret bool
+	// Person names a caller who has logged in, and is empty for other callers; see Rule.
+	Person string
+	// Until is when the secret of such a caller ends. It is zero if no secret was checked.
+	Until time.Time
 }
 
 // Key is a stored API key, without its secret.
@@ -97,6 +101,10 @@ type Key struct {
 	Limits Limits
 	// Ceilings are the same for all keys of a team.
 	Ceilings Ceilings
+	// Rule is set if the key is an access rule, or is derived from one.
+	Rule *Rule
+	// Person is set if the key is derived from an access rule. Such a key is not stored.
+	Person string
 
 	CreatedAt time.Time
 	CreatedBy string    // a key; empty: the cluster itself, when it was created
@@ -112,6 +120,12 @@ type Key struct {
 // Counts reports whether the key is not revoked. It may have expired.
 func (k *Key) Counts() bool { return k.RevokedAt.IsZero() }
 
+// IsAdminAt reports whether the key is a valid admin key with a secret of its own. An access rule does not count,
+// because nobody can log in while its issuer is down.
+func (k *Key) IsAdminAt(now time.Time) bool {
+	return k.Role == Admin && k.Rule == nil && k.ValidAt(now)
+}
+
 // ValidAt reports whether the key is neither revoked nor expired.
 func (k *Key) ValidAt(now time.Time) bool { return k.Counts() && !k.ExpiredAt(now) }
 
@@ -126,6 +140,8 @@ type Token struct {
 	// zero if the token is older than log version 10, and the key has not been rotated since.
 	Proof     [32]byte
 	ExpiresAt time.Time
+	// SessionUntil is the Principal.Until of the caller who has made a link to the dashboard.
+	SessionUntil time.Time
 
 	SpentAt time.Time // zero: it can be used
 	Node    string    // the last node that used it

@@ -111,10 +111,10 @@ func (c *Contents) Archive(w io.Writer) error { return c.Restored().Archive(w, c
 func (c *Contents) LacksAdminKey(now time.Time) bool {
 	hadAdmin, anyValid := false, false
 	for k := range c.Restored().Keys() {
-		if k.Role == access.Admin && k.ValidAt(now) {
+		if k.IsAdminAt(now) {
 			return false
 		}
-		hadAdmin = hadAdmin || k.Role == access.Admin
+		hadAdmin = hadAdmin || k.Role == access.Admin && k.Rule == nil
 		anyValid = anyValid || k.ValidAt(now)
 	}
 	return hadAdmin || !anyValid && c.Restored().KeyCount() > 0

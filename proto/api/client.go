@@ -38,6 +38,7 @@ import (
 type Client struct {
 	endpoints   []string
 	key, secret string
+	credentials func(context.Context) (key, secret string) // may be nil
 	http        *http.Client
 	upgrades    *http.Client // HTTP/1.1 only, for WebSockets and uploads
 	timeout     time.Duration
@@ -71,6 +72,12 @@ func WithPatience(d time.Duration) Option { return func(c *Client) { c.timeout =
 
 // WithNotice has show called for each response with HeaderNotice, before the call returns.
 func WithNotice(show func(text string)) Option { return func(c *Client) { c.notice = show } }
+
+// WithCredentials has get called before each request, for a key and secret that replace those of New. It lets a client
+// outlast a short-lived Credential. get may be called concurrently.
+func WithCredentials(get func(context.Context) (key, secret string)) Option {
+	return func(c *Client) { c.credentials = get }
+}
 
 // New returns a client of the control nodes at endpoints, such as
 // "http://127.0.0.1:8448". It opens no connection.
@@ -364,7 +371,11 @@ func (c *Client) mark(ctx context.Context, req *http.Request) {
 	if cid, _ := ctx.Value(cidKey{}).(string); cid != "" {
 		req.Header.Set(HeaderCID, cid)
 	}
-	req.SetBasicAuth(c.key, c.secret)
+	key, secret := c.key, c.secret
+	if c.credentials != nil {
+		key, secret = c.credentials(ctx)
+	}
+	req.SetBasicAuth(key, secret)
 	req.Header.Set("User-Agent", "ecs-go") // a cluster keeps large files by default only if Go's own is replaced
 }
 

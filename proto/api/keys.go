@@ -69,6 +69,8 @@ type Key struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role"`
 	Team string `json:"team,omitempty"` // see KeyRequest
+	// Issuer is set if the key is an AccessRule, or belongs to a person who has logged in under one.
+	Issuer string `json:"issuer,omitempty"`
 	// Secret is only in the answer that created or rotated the key.
 	Secret      string    `json:"secret,omitempty"`
 	Rate        *int      `json:"rate,omitempty"`

@@ -3030,6 +3030,130 @@ paths:
         '404': {$ref: '#/components/responses/NoKey'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
+  /v2/login:
+    post:
+      tags: [service]
+      security: []
+      operationId: logIn
+      summary: Trade an ID token for a short-lived credential
+      description: |
+        The request needs no API key. The credential works like a key and its secret until `expires_at`. Requests that
+        are open at that time continue.
+      requestBody:
+        required: true
+        description: The body may have at most 40 KiB.
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CredentialRequest'}
+      responses:
+        '200':
+          description: The credential
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Credential'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '403': {$ref: '#/components/responses/Problem', description: 'The token is invalid, no access rule or several rules match it, or its holder is blocked (`forbidden`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later', description: 'The keys of the issuer are not available (`busy`), or the node has found no leader yet (`no_leader`).'}
+  /v2/access:
+    get:
+      tags: [service]
+      operationId: listAccess
+      summary: List access rules, people and blocks
+      description: |
+        Requires the role `admin`.
+      responses:
+        '200':
+          description: Who may log in, and who has work in the cluster
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Access'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/access/rules/{name}:
+    parameters: [{name: name, in: path, required: true, description: 'The name of the rule, in the form of a team''s name.', schema: {type: string}}]
+    put:
+      tags: [service]
+      operationId: setAccessRule
+      summary: Create or replace an access rule
+      description: |
+        A change of anything but `life` revokes the old rule, which ends the credentials and stops the schedules of all
+        who used it. To remove a rule, revoke its `key`. Requires the role `admin`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AccessTerms'}
+            examples:
+              staff:
+                value: {issuer: 'https://id.example.com', audience: ecs, domain: example.com, team: research, role: run}
+      responses:
+        '200':
+          description: The rule
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/AccessRule'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The cluster''s upgrade is not finalized (`upgrade_pending`), there are too many keys (`too_many`), or the rule was just removed (`stale`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/access/blocks:
+    post:
+      tags: [service]
+      operationId: blockPerson
+      summary: Block a person
+      description: |
+        Ends the person's credentials, stops their schedules, and refuses their logins. Requires the role `admin`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BlockRequest'}
+            examples:
+              maria:
+                value: {person: maria@example.com}
+      responses:
+        '200':
+          description: The block
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PersonBlock'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The cluster''s upgrade is not finalized (`upgrade_pending`), or there are too many blocks (`too_many`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [service]
+      operationId: unblockPerson
+      summary: Lift the block of a person
+      description: |
+        The person's schedules continue, but earlier credentials stay invalid. Requires the role `admin`.
+      parameters:
+        - {name: person, in: query, required: true, description: The name of the person., schema: {type: string}}
+      responses:
+        '204': {description: The person may log in.}
+        '400': {$ref: '#/components/responses/Problem', description: 'The name is missing or malformed (`bad_request`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The person was never blocked (`not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The cluster''s upgrade is not finalized (`upgrade_pending`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
   /v2/join/tokens:
     get:
       tags: [cluster]
@@ -5560,6 +5684,7 @@ components:
         name: {type: string, description: 'A name for people. The field is absent if the key has no name.'}
         role: {$ref: '#/components/schemas/Role'}
         team: *team
+        issuer: {type: string, description: 'Set if the key is an access rule, or belongs to a person who has logged in under one'}
         secret: {type: string, description: The key's secret. Only the response to the request that created or rotated the key has this field.}
         rate: *rate
         concurrency: *concurrency
@@ -5598,6 +5723,90 @@ components:
         tasks: {type: integer, description: 'The number of unfinished tasks, without the items of batches'}
         batches: {type: integer, description: The number of batches with unfinished items}
         webhooks: {type: integer, description: The number of webhook calls that their receivers have not accepted yet}
+    CredentialRequest:
+      type: object
+      additionalProperties: false
+      required: [token]
+      properties:
+        token: {type: string, description: 'An OpenID Connect ID token'}
+        rule: {type: string, description: 'The access rule to use, if several match'}
+    Credential:
+      type: object
+      additionalProperties: false
+      required: [key, secret, expires_at, person, rule, team, role]
+      properties:
+        key: {type: string, description: 'The key, which stays the same for one person and rule'}
+        secret: {type: string, description: 'Its secret'}
+        expires_at: {type: string, format: date-time, description: 'When the secret ends'}
+        person: {type: string, description: 'The name of the person'}
+        rule: {type: string, description: 'The name of the access rule'}
+        team: {type: string, description: 'The team'}
+        role: {$ref: '#/components/schemas/Role'}
+    AccessTerms:
+      type: object
+      additionalProperties: false
+      required: [issuer, audience, team, role]
+      properties:
+        issuer: {type: string, description: 'The URL in the claim `iss`'}
+        audience: {type: string, description: 'A value that the claim `aud` must have'}
+        domain: {type: string, description: 'The domain of the verified address'}
+        claims: {type: object, additionalProperties: {type: string}, description: 'The whole value that each claim must be, or contain if it is a list'}
+        person_claim: {type: string, description: 'The claim that names the person. By default it is `email`, `repository`, `project_path` or `sub`.'}
+        team: {type: string, description: 'The team that the people join'}
+        role: {$ref: '#/components/schemas/Role'}
+        life: {type: string, description: 'How long a credential lasts, from `1m` to `24h`. The default is `1h`.'}
+    AccessRule:
+      type: object
+      additionalProperties: false
+      required: [name, key, issuer, audience, team, role]
+      properties:
+        name: {type: string, description: 'The name of the rule'}
+        key: {type: string, description: 'Its id among the API keys'}
+        issuer: {type: string, description: 'The URL in the claim `iss`'}
+        audience: {type: string, description: 'A value that the claim `aud` must have'}
+        domain: {type: string, description: 'The domain of the verified address'}
+        claims: {type: object, additionalProperties: {type: string}, description: 'The whole value that each claim must be, or contain if it is a list'}
+        person_claim: {type: string, description: 'The claim that names the person. By default it is `email`, `repository`, `project_path` or `sub`.'}
+        team: {type: string, description: 'The team that the people join'}
+        role: {$ref: '#/components/schemas/Role'}
+        life: {type: string, description: 'How long a credential lasts, from `1m` to `24h`. The default is `1h`.'}
+        replaced: {type: string, description: 'The key of the rule that this request has revoked'}
+    Access:
+      type: object
+      additionalProperties: false
+      required: [rules, people, blocks]
+      properties:
+        rules: {type: array, items: {$ref: '#/components/schemas/AccessRule'}, description: 'The rules'}
+        people: {type: array, items: {$ref: '#/components/schemas/PersonWork'}, description: 'The people with unfinished work or schedules'}
+        blocks: {type: array, items: {$ref: '#/components/schemas/PersonBlock'}, description: 'The blocks'}
+    PersonWork:
+      type: object
+      additionalProperties: false
+      required: [person, key, team, tasks, batches]
+      properties:
+        person: {type: string, description: 'The name of the person'}
+        key: {type: string, description: 'The key of the person'}
+        rule: {type: string, description: 'The name of the access rule'}
+        team: {type: string, description: 'The team'}
+        revoked: {type: boolean, description: 'The person is blocked, or the rule has ended.'}
+        tasks: {type: integer, description: 'Unfinished tasks, without the items of batches'}
+        batches: {type: integer, description: 'Unfinished batches'}
+        schedules: {type: array, items: {type: string}, description: 'The names of the schedules'}
+    BlockRequest:
+      type: object
+      additionalProperties: false
+      required: [person]
+      properties:
+        person: {type: string, description: 'The name of the person'}
+        stop: {type: boolean, description: 'Also cancel their tasks and batches, and drop their webhooks.'}
+    PersonBlock:
+      type: object
+      additionalProperties: false
+      required: [person, blocked_at, blocked_by]
+      properties:
+        person: {type: string, description: 'The name of the person'}
+        blocked_at: {type: string, format: date-time, description: 'When the person was blocked'}
+        blocked_by: {type: string, description: 'The key that did it'}
     KeyRotation:
       type: object
       additionalProperties: false

@@ -22,7 +22,7 @@ This page describes every public name of the package `ecs`. [The Python client](
 
 # The modules whose public names each section describes.
 SECTIONS = {
-    "The client": ["_client", "_stored_secrets", "_identity"],
+    "The client": ["_client", "_login", "_stored_secrets", "_identity"],
     "Options": ["_options"],
     "Tasks": ["_task", "_result"],
     "Batches": ["_batch", "_items", "_table", "_template", "_failures", "_schedule"],

@@ -83,6 +83,9 @@ func contextShow(e *cli.Env) *cobra.Command {
 			s.Line("Context", name)
 			s.Line("Endpoints", strings.Join(c.Endpoints, ","))
 			s.Line("Key", c.Key)
+			if c.Login != nil {
+				s.Line("Login", c.Login.Person+", from "+c.Login.From+", with the rule "+c.Login.Rule)
+			}
 			s.Line("Credentials", c.Credentials)
 			s.Line("CA", c.CACert)
 			s.Line("Directory", c.Dir)

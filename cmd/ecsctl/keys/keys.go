@@ -1,4 +1,5 @@
-// Package keys is `ecsctl keys` and `ecsctl creds`, which manage API keys.
+// Package keys is `ecsctl keys` and `ecsctl creds`, which manage API keys, and `ecsctl access`, whose rules are keys
+// without a secret.
 package keys
 
 import (

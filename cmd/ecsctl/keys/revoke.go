@@ -14,15 +14,22 @@ import (
 )
 
 func keysRevoke(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "revoke KEY", Args: cobra.MatchAll(cli.ExactlyOne("a key"), refuseTeam),
-		Short:   "Revoke a key by its id or name, at once and permanently, and list what depends on it",
-		Example: "  ecsctl keys revoke --dry-run crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"}
+	c := revokeCommand(e, findKey)
+	c.Use, c.Args = "revoke KEY", cobra.MatchAll(cli.ExactlyOne("a key"), refuseTeam)
+	c.Short = "Revoke a key by its id or name, at once and permanently, and list what depends on it"
+	c.Example = "  ecsctl keys revoke --dry-run crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"
+	return c
+}
+
+// revokeCommand returns a command without a name, which revokes the key that find returns for its argument.
+func revokeCommand(e *cli.Env, find func(context.Context, *api.Client, string) (*api.Key, error)) *cobra.Command {
+	c := new(cobra.Command)
 	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, "+
 		"and drop their webhooks; those of its team's other keys continue")
 	dryRun := c.Flags().Bool("dry-run", false, "only list what depends on the key")
 	var isLastAdmin bool
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
-		k, err := findKey(ctx, client, args[0])
+		k, err := find(ctx, client, args[0])
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +77,9 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 
 // isOnlyAdmin reports whether the cluster would refuse to revoke a key because no other admin key is valid.
 func isOnlyAdmin(ctx context.Context, client *api.Client, k *api.Key) (bool, error) {
-	isValidAdmin := func(k api.Key) bool { return k.Role == api.RoleAdmin && k.RevokedAt.IsZero() && !k.Expired }
+	isValidAdmin := func(k api.Key) bool {
+		return k.Role == api.RoleAdmin && k.Issuer == "" && k.RevokedAt.IsZero() && !k.Expired
+	}
 	if !isValidAdmin(*k) {
 		return false, nil
 	}

@@ -94,6 +94,9 @@ func refuseTeam(_ *cobra.Command, args []string) error {
 
 // findKey finds a key by its id, by its name or by its team.
 func findKey(ctx context.Context, client *api.Client, ref string) (*api.Key, error) {
+	if _, _, ofPerson := access.SplitPersonKey(ref); ofPerson { // the list has only stored keys
+		return client.Key(ctx, ref)
+	}
 	keys, err := client.Keys(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look for key %s: %w", ref, err)
@@ -125,6 +128,7 @@ func showKey(e *cli.Env, k *api.Key) error {
 	s.Line("Name", k.Name)
 	s.Line("Team", k.Team)
 	s.Line("Role", k.Role)
+	s.Line("Logins from", k.Issuer)
 	s.Line("Rate", limitText(k.Rate))
 	s.Line("Concurrency", limitText(k.Concurrency))
 	s.Line("Queue quota", limitText(k.Quota))

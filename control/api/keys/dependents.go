@@ -15,23 +15,23 @@ func dependentsOf(sn *state.Snapshot, k *access.Key, now time.Time) *api.KeyDepe
 	d := &api.KeyDependents{Keys: keysKnownTo(sn, k),
 		Work: api.StoppedWork{Tasks: work.Tasks, Batches: work.Batches, Webhooks: work.Deliveries}}
 	for _, s := range schedulesOf(sn, k.Owner()) {
-		if s.Input.Template.Submitter() == k.ID {
+		if access.Covers(k.ID, s.Input.Template.Submitter()) {
 			d.Schedules = append(d.Schedules, s.Name)
 		}
 	}
 	for s := range sn.Secrets().Of(k.Owner()) {
 		// A secret with hosts never enters a container, so only the key that has stored it knows its value.
-		if k.Role.May(access.Run) && len(s.Hosts) == 0 || s.UpdatedBy == k.ID {
+		if k.Role.May(access.Run) && len(s.Hosts) == 0 || access.Covers(k.ID, s.UpdatedBy) {
 			d.Secrets = append(d.Secrets, s.Name)
 		}
 	}
 	for _, l := range sn.Images().Logins(k.Owner()) {
-		if l.CreatedBy == k.ID {
+		if access.Covers(k.ID, l.CreatedBy) {
 			d.Logins = append(d.Logins, l.Registry)
 		}
 	}
 	for t := range sn.Tokens() {
-		if t.CreatedBy == k.ID && t.SpentAt.IsZero() && now.Before(t.ExpiresAt) {
+		if access.Covers(k.ID, t.CreatedBy) && t.SpentAt.IsZero() && now.Before(t.ExpiresAt) {
 			d.JoinTokens++
 		}
 	}
@@ -46,8 +46,11 @@ func dependentsOf(sn *state.Snapshot, k *access.Key, now time.Time) *api.KeyDepe
 func keysKnownTo(sn *state.Snapshot, holder *access.Key) (known []api.DependentKey) {
 	madeBy := make(map[string][]*access.Key)
 	for k := range sn.Keys() {
-		madeBy[k.CreatedBy] = append(madeBy[k.CreatedBy], k)
-		madeBy[k.RotatedByOther] = append(madeBy[k.RotatedByOther], k)
+		// What a person has made also counts for the person's rule.
+		for _, by := range []string{k.CreatedBy, k.RotatedByOther} {
+			madeBy[by] = append(madeBy[by], k)
+			madeBy[access.StoredKey(by)] = append(madeBy[access.StoredKey(by)], k)
+		}
 	}
 	seen := map[string]bool{holder.ID: true}
 	for queue := []string{holder.ID}; len(queue) > 0; queue = queue[1:] {

@@ -155,6 +155,9 @@ func (h *Resource) update(w http.ResponseWriter, r *route.Request) error {
 		}
 	}
 	k.ID = r.PathValue("id")
+	if rule := access.StoredKey(k.ID); rule != k.ID {
+		return route.Refusal(api.CodeForbidden, "a person has the limits of their access rule; change the key "+rule)
+	}
 	r.Details = []slog.Attr{slog.String("key", k.ID), slog.String("change", string(body))}
 	if err := h.Keys.UpdateKey(r.Context(), k, fields); err != nil {
 		if errors.Is(err, &task.Error{Code: task.CodeNotFound}) {
@@ -179,6 +182,10 @@ func (h *Resource) rotate(w http.ResponseWriter, r *route.Request) error {
 	k, err := h.find(r)
 	if err != nil {
 		return err
+	}
+	if k.Rule != nil {
+		const text = "an access rule and its credentials cannot be rotated; `ecsctl login` gets a new credential"
+		return route.Refusal(api.CodeForbidden, text)
 	}
 	if h.State.Snapshot().LogVersion() < state.LogVersionKeyLifetimes {
 		return state.ErrLogVersionPending("rotating a key")
@@ -214,6 +221,10 @@ func (h *Resource) revoke(w http.ResponseWriter, r *route.Request) error {
 	k, err := h.find(r)
 	if err != nil {
 		return err
+	}
+	if k.Person != "" {
+		const text = "this is the key of %q, who has logged in; end their access with `ecsctl access block`"
+		return route.Refusal(api.CodeForbidden, fmt.Sprintf(text, k.Person))
 	}
 	sn, by := h.State.Snapshot(), r.Caller.Key
 	if stop && sn.LogVersion() < state.LogVersionStopKey {

@@ -126,6 +126,9 @@ func requestDetails(r *Request) []slog.Attr {
 	if team, ok := access.TeamOf(r.Caller.Owner); ok {
 		attrs = append(attrs, slog.String("team", team))
 	}
+	if r.Caller.Person != "" {
+		attrs = append(attrs, slog.String("person", r.Caller.Person))
+	}
 	if r.Caller.OldSecret {
 		attrs = append(attrs, slog.Bool("old_secret", true))
 	}

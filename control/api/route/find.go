@@ -8,6 +8,7 @@ import (
 	"ecs/control/codec"
 	"ecs/control/observe/history"
 	"ecs/control/view"
+	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -155,5 +156,5 @@ func (v *View) Select(r *Request, what string) (s Selection, err error) {
 
 // Has reports whether the selection includes an item that belongs to owner and was submitted by the key submittedBy.
 func (s Selection) Has(owner, submittedBy string) bool {
-	return (s.Owner == history.AllOwners || s.Owner == owner) && (s.Key == "" || s.Key == submittedBy)
+	return (s.Owner == history.AllOwners || s.Owner == owner) && (s.Key == "" || access.Covers(s.Key, submittedBy))
 }

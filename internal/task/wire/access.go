@@ -22,7 +22,7 @@ func FromKey(k *access.Key) *ecsv1.APIKey {
 		Stopped: k.Stopped, LastUsed: FromTime(k.LastUsed),
 		ExpiresAt: FromTime(k.ExpiresAt), ExpirySetAt: FromTime(k.ExpirySetAt), Expired: k.Expired,
 		RotatedAt: FromTime(k.RotatedAt), RotatedBy: k.RotatedBy, RotatedByOther: k.RotatedByOther,
-		FormerHash: k.FormerHash, FormerUntil: FromTime(k.FormerUntil),
+		FormerHash: k.FormerHash, FormerUntil: FromTime(k.FormerUntil), Rule: fromRule(k.Rule),
 	}
 }
 
@@ -36,7 +36,7 @@ func ToKey(m *ecsv1.APIKey) *access.Key {
 		Limits:    access.Limits{Rate: int(m.GetRate()), Concurrency: int(m.GetConcurrency()), Quota: int(m.GetQuota())},
 		CreatedAt: ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(),
 		RevokedAt: ToTime(m.GetRevokedAt()), RevokedBy: m.GetRevokedBy(), Ceilings: toCeilings(m.GetCeilings()),
-		Stopped: m.GetStopped(), LastUsed: ToTime(m.GetLastUsed()),
+		Stopped: m.GetStopped(), LastUsed: ToTime(m.GetLastUsed()), Rule: toRule(m.GetRule()),
 		Expiry: access.Expiry{ExpiresAt: ToTime(m.GetExpiresAt()), ExpirySetAt: ToTime(m.GetExpirySetAt()),
 			Expired: m.GetExpired()},
 		Rotation: access.Rotation{RotatedAt: ToTime(m.GetRotatedAt()), RotatedBy: m.GetRotatedBy(),
@@ -82,7 +82,7 @@ func FromJoinToken(t *access.Token) *ecsv1.JoinToken {
 	m := &ecsv1.JoinToken{
 		Hash: fromSum(t.Hash), Role: t.Role, CreatedAt: FromTime(t.CreatedAt), CreatedBy: t.CreatedBy,
 		ExpiresAt: FromTime(t.ExpiresAt), SpentAt: FromTime(t.SpentAt), Node: t.Node, Request: fromSum(t.Request), Uses: uint32(max(0, t.Uses)),
-		Proof: fromSum(t.Proof),
+		Proof: fromSum(t.Proof), SessionUntil: FromTime(t.SessionUntil),
 	}
 	for _, u := range t.Spends {
 		m.Spends = append(m.Spends, &ecsv1.TokenUse{Node: u.Node, Request: fromSum(u.Request), At: FromTime(u.At)})
@@ -98,7 +98,7 @@ func ToJoinToken(m *ecsv1.JoinToken) *access.Token {
 	t := &access.Token{
 		Hash: ToSum(m.GetHash()), Role: m.GetRole(), CreatedAt: ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(),
 		ExpiresAt: ToTime(m.GetExpiresAt()), SpentAt: ToTime(m.GetSpentAt()), Node: m.GetNode(), Request: ToSum(m.GetRequest()), Uses: int(m.GetUses()),
-		Proof: ToSum(m.GetProof()),
+		Proof: ToSum(m.GetProof()), SessionUntil: ToTime(m.GetSessionUntil()),
 	}
 	for _, u := range m.GetSpends() {
 		t.Spends = append(t.Spends, access.TokenUse{Node: u.GetNode(), Request: ToSum(u.GetRequest()), At: ToTime(u.GetAt())})

@@ -72,7 +72,7 @@ func expiringSchedules(all []api.Schedule, now time.Time) []Finding {
 func expiringAdmins(keys []api.Key, now time.Time) []Finding {
 	var names []string
 	for _, k := range keys {
-		if k.Role != api.RoleAdmin {
+		if k.Role != api.RoleAdmin || k.Issuer != "" {
 			continue
 		}
 		if !expiresSoon(k.ExpiresAt, now) {
@@ -111,8 +111,8 @@ func tooLongLived(ctx context.Context, client *api.Client, keys []api.Key, now t
 	}
 	var names []string
 	for _, k := range keys {
-		// The hour allows for a clock that is behind the cluster's.
-		if most > 0 && (k.ExpiresAt.IsZero() || k.ExpiresAt.Sub(now) > most+time.Hour) {
+		// The hour allows for a clock that is behind the cluster's. An access rule has no secret that could grow old.
+		if most > 0 && k.Issuer == "" && (k.ExpiresAt.IsZero() || k.ExpiresAt.Sub(now) > most+time.Hour) {
 			names = append(names, describeKey(k, now))
 		}
 	}

@@ -3423,6 +3423,8 @@ type Command struct {
 	//	*Command_UpdateBatch
 	//	*Command_SetPools
 	//	*Command_RotateSigningKey
+	//	*Command_PutAccessRule
+	//	*Command_SetBlock
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -4168,6 +4170,24 @@ func (x *Command) GetRotateSigningKey() *RotateSigningKey {
 	return nil
 }
 
+func (x *Command) GetPutAccessRule() *APIKey {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PutAccessRule); ok {
+			return x.PutAccessRule
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetBlock() *PersonBlock {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetBlock); ok {
+			return x.SetBlock
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -4487,6 +4507,14 @@ type Command_RotateSigningKey struct {
 	RotateSigningKey *RotateSigningKey `protobuf:"bytes,380,opt,name=rotate_signing_key,json=rotateSigningKey,proto3,oneof"` // since log version 10
 }
 
+type Command_PutAccessRule struct {
+	PutAccessRule *APIKey `protobuf:"bytes,400,opt,name=put_access_rule,json=putAccessRule,proto3,oneof"` // since log version 10
+}
+
+type Command_SetBlock struct {
+	SetBlock *PersonBlock `protobuf:"bytes,401,opt,name=set_block,json=setBlock,proto3,oneof"` // since log version 10
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -4640,6 +4668,10 @@ func (*Command_UpdateBatch) isCommand_Kind() {}
 func (*Command_SetPools) isCommand_Kind() {}
 
 func (*Command_RotateSigningKey) isCommand_Kind() {}
+
+func (*Command_PutAccessRule) isCommand_Kind() {}
+
+func (*Command_SetBlock) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -9595,16 +9627,17 @@ type APIKey struct {
 	Team        string                 `protobuf:"bytes,80,opt,name=team,proto3" json:"team,omitempty"`         // since rules 5: the team that owns the key's tasks; empty: the key itself
 	Ceilings    *Ceilings              `protobuf:"bytes,81,opt,name=ceilings,proto3" json:"ceilings,omitempty"` // since rules 5; all keys of a team have the same
 	// Since log version 10; package access explains the fields.
-	ExpiresAt      int64  `protobuf:"varint,330,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	ExpirySetAt    int64  `protobuf:"varint,331,opt,name=expiry_set_at,json=expirySetAt,proto3" json:"expiry_set_at,omitempty"`
-	Expired        bool   `protobuf:"varint,332,opt,name=expired,proto3" json:"expired,omitempty"`
-	RotatedAt      int64  `protobuf:"varint,333,opt,name=rotated_at,json=rotatedAt,proto3" json:"rotated_at,omitempty"`
-	RotatedBy      string `protobuf:"bytes,334,opt,name=rotated_by,json=rotatedBy,proto3" json:"rotated_by,omitempty"`
-	FormerHash     string `protobuf:"bytes,335,opt,name=former_hash,json=formerHash,proto3" json:"former_hash,omitempty"`
-	FormerUntil    int64  `protobuf:"varint,336,opt,name=former_until,json=formerUntil,proto3" json:"former_until,omitempty"`
-	Stopped        bool   `protobuf:"varint,337,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	LastUsed       int64  `protobuf:"varint,338,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
-	RotatedByOther string `protobuf:"bytes,339,opt,name=rotated_by_other,json=rotatedByOther,proto3" json:"rotated_by_other,omitempty"`
+	ExpiresAt      int64       `protobuf:"varint,330,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	ExpirySetAt    int64       `protobuf:"varint,331,opt,name=expiry_set_at,json=expirySetAt,proto3" json:"expiry_set_at,omitempty"`
+	Expired        bool        `protobuf:"varint,332,opt,name=expired,proto3" json:"expired,omitempty"`
+	RotatedAt      int64       `protobuf:"varint,333,opt,name=rotated_at,json=rotatedAt,proto3" json:"rotated_at,omitempty"`
+	RotatedBy      string      `protobuf:"bytes,334,opt,name=rotated_by,json=rotatedBy,proto3" json:"rotated_by,omitempty"`
+	FormerHash     string      `protobuf:"bytes,335,opt,name=former_hash,json=formerHash,proto3" json:"former_hash,omitempty"`
+	FormerUntil    int64       `protobuf:"varint,336,opt,name=former_until,json=formerUntil,proto3" json:"former_until,omitempty"`
+	Stopped        bool        `protobuf:"varint,337,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	LastUsed       int64       `protobuf:"varint,338,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
+	RotatedByOther string      `protobuf:"bytes,339,opt,name=rotated_by_other,json=rotatedByOther,proto3" json:"rotated_by_other,omitempty"`
+	Rule           *AccessRule `protobuf:"bytes,400,opt,name=rule,proto3" json:"rule,omitempty"` // since log version 10: the key is an access rule, and has no secret
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -9800,6 +9833,175 @@ func (x *APIKey) GetRotatedByOther() string {
 	return ""
 }
 
+func (x *APIKey) GetRule() *AccessRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+// AccessRule says whose ID tokens are accepted. Since log version 10; package access explains the fields.
+type AccessRule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Issuer        string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Audience      string                 `protobuf:"bytes,2,opt,name=audience,proto3" json:"audience,omitempty"`
+	Domain        string                 `protobuf:"bytes,3,opt,name=domain,proto3" json:"domain,omitempty"`
+	Claims        map[string]string      `protobuf:"bytes,4,rep,name=claims,proto3" json:"claims,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	PersonClaim   string                 `protobuf:"bytes,5,opt,name=person_claim,json=personClaim,proto3" json:"person_claim,omitempty"`
+	Life          int64                  `protobuf:"varint,6,opt,name=life,proto3" json:"life,omitempty"` // in nanoseconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessRule) Reset() {
+	*x = AccessRule{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessRule) ProtoMessage() {}
+
+func (x *AccessRule) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
+func (*AccessRule) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *AccessRule) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *AccessRule) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *AccessRule) GetDomain() string {
+	if x != nil {
+		return x.Domain
+	}
+	return ""
+}
+
+func (x *AccessRule) GetClaims() map[string]string {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+func (x *AccessRule) GetPersonClaim() string {
+	if x != nil {
+		return x.PersonClaim
+	}
+	return ""
+}
+
+func (x *AccessRule) GetLife() int64 {
+	if x != nil {
+		return x.Life
+	}
+	return 0
+}
+
+// PersonBlock keeps one person out under all access rules. Since log version 10; package access explains the fields.
+type PersonBlock struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Person        string                 `protobuf:"bytes,1,opt,name=person,proto3" json:"person,omitempty"`
+	Lifted        bool                   `protobuf:"varint,2,opt,name=lifted,proto3" json:"lifted,omitempty"`
+	Stopped       bool                   `protobuf:"varint,3,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	ChangedAt     int64                  `protobuf:"varint,4,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	ChangedBy     string                 `protobuf:"bytes,5,opt,name=changed_by,json=changedBy,proto3" json:"changed_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PersonBlock) Reset() {
+	*x = PersonBlock{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PersonBlock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PersonBlock) ProtoMessage() {}
+
+func (x *PersonBlock) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PersonBlock.ProtoReflect.Descriptor instead.
+func (*PersonBlock) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *PersonBlock) GetPerson() string {
+	if x != nil {
+		return x.Person
+	}
+	return ""
+}
+
+func (x *PersonBlock) GetLifted() bool {
+	if x != nil {
+		return x.Lifted
+	}
+	return false
+}
+
+func (x *PersonBlock) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *PersonBlock) GetChangedAt() int64 {
+	if x != nil {
+		return x.ChangedAt
+	}
+	return 0
+}
+
+func (x *PersonBlock) GetChangedBy() string {
+	if x != nil {
+		return x.ChangedBy
+	}
+	return ""
+}
+
 // Ceilings limit the tasks of one owner. 0 and absent mean no limit.
 type Ceilings struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9823,7 +10025,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9835,7 +10037,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9848,7 +10050,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -9959,7 +10161,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9971,7 +10173,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9984,7 +10186,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Names) GetNames() []string {
@@ -10009,14 +10211,15 @@ type JoinToken struct {
 	// the uses, and spent_at is set after the last one.
 	Uses          uint32      `protobuf:"varint,9,opt,name=uses,proto3" json:"uses,omitempty"`
 	Spends        []*TokenUse `protobuf:"bytes,10,rep,name=spends,proto3" json:"spends,omitempty"`
-	Proof         []byte      `protobuf:"bytes,330,opt,name=proof,proto3" json:"proof,omitempty"` // since log version 10: identifies the secret with which created_by made it
+	Proof         []byte      `protobuf:"bytes,330,opt,name=proof,proto3" json:"proof,omitempty"`                                    // since log version 10: identifies the secret with which created_by made it
+	SessionUntil  int64       `protobuf:"varint,400,opt,name=session_until,json=sessionUntil,proto3" json:"session_until,omitempty"` // since log version 10: when the credential that made a link to the dashboard ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10028,7 +10231,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10041,7 +10244,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -10121,6 +10324,13 @@ func (x *JoinToken) GetProof() []byte {
 	return nil
 }
 
+func (x *JoinToken) GetSessionUntil() int64 {
+	if x != nil {
+		return x.SessionUntil
+	}
+	return 0
+}
+
 // TokenUse is one node that a join token for several nodes has admitted.
 type TokenUse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10133,7 +10343,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10145,7 +10355,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10158,7 +10368,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -10196,7 +10406,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10208,7 +10418,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10221,7 +10431,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -10291,6 +10501,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Secret
 	//	*SnapshotRecord_Schedule
 	//	*SnapshotRecord_History
+	//	*SnapshotRecord_PersonBlock
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10298,7 +10509,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10310,7 +10521,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10323,7 +10534,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -10558,6 +10769,15 @@ func (x *SnapshotRecord) GetHistory() *OwnerHistory {
 	return nil
 }
 
+func (x *SnapshotRecord) GetPersonBlock() *PersonBlock {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_PersonBlock); ok {
+			return x.PersonBlock
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -10662,6 +10882,10 @@ type SnapshotRecord_History struct {
 	History *OwnerHistory `protobuf:"bytes,80,opt,name=history,proto3,oneof"`
 }
 
+type SnapshotRecord_PersonBlock struct {
+	PersonBlock *PersonBlock `protobuf:"bytes,400,opt,name=person_block,json=personBlock,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -10712,6 +10936,8 @@ func (*SnapshotRecord_Schedule) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_History) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_PersonBlock) isSnapshotRecord_Kind() {}
+
 // OwnerHistory has what an owner's tasks have done in the last day. Package history explains the fields.
 type OwnerHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10724,7 +10950,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10736,7 +10962,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10749,7 +10975,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -10792,7 +11018,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10804,7 +11030,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10817,7 +11043,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -10908,7 +11134,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10920,7 +11146,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10933,7 +11159,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -10994,14 +11220,15 @@ type SnapshotHeader struct {
 	BackupPending map[string]uint64 `protobuf:"bytes,168,rep,name=backup_pending,json=backupPending,proto3" json:"backup_pending,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // see state.Backups
 	Histories     uint64            `protobuf:"varint,80,opt,name=histories,proto3" json:"histories,omitempty"`                                                                                                         // see state.Snapshot.WriteWithHistory
 	Pools         []*Pool           `protobuf:"bytes,360,rep,name=pools,proto3" json:"pools,omitempty"`
-	SigningKeys   *SigningKeys      `protobuf:"bytes,380,opt,name=signing_keys,json=signingKeys,proto3" json:"signing_keys,omitempty"` // absent: the first key of this incarnation
+	SigningKeys   *SigningKeys      `protobuf:"bytes,380,opt,name=signing_keys,json=signingKeys,proto3" json:"signing_keys,omitempty"`     // absent: the first key of this incarnation
+	PersonBlocks  uint64            `protobuf:"varint,400,opt,name=person_blocks,json=personBlocks,proto3" json:"person_blocks,omitempty"` // since log version 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11013,7 +11240,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11026,7 +11253,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -11253,6 +11480,13 @@ func (x *SnapshotHeader) GetSigningKeys() *SigningKeys {
 	return nil
 }
 
+func (x *SnapshotHeader) GetPersonBlocks() uint64 {
+	if x != nil {
+		return x.PersonBlocks
+	}
+	return 0
+}
+
 type ScheduleTiming struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -11267,7 +11501,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11279,7 +11513,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11292,7 +11526,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -11354,7 +11588,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11366,7 +11600,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11379,7 +11613,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Schedule) GetInput() string {
@@ -11462,7 +11696,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11474,7 +11708,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11487,7 +11721,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -11566,7 +11800,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11578,7 +11812,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11591,7 +11825,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -11642,7 +11876,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11654,7 +11888,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11667,7 +11901,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -11722,7 +11956,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11734,7 +11968,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11747,7 +11981,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -11824,7 +12058,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11836,7 +12070,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11849,7 +12083,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -11886,7 +12120,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11898,7 +12132,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11911,7 +12145,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -12001,7 +12235,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12013,7 +12247,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12026,7 +12260,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -12055,7 +12289,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12067,7 +12301,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12080,7 +12314,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -12114,7 +12348,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12126,7 +12360,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12139,7 +12373,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -12159,7 +12393,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12171,7 +12405,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12184,7 +12418,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -12204,7 +12438,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12216,7 +12450,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12229,7 +12463,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -12258,7 +12492,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12270,7 +12504,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12283,7 +12517,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -12337,7 +12571,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12349,7 +12583,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12362,7 +12596,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Member) GetId() string {
@@ -12530,7 +12764,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12542,7 +12776,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12555,7 +12789,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -12681,7 +12915,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12693,7 +12927,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12706,7 +12940,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -12780,7 +13014,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12792,7 +13026,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12805,7 +13039,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -12889,7 +13123,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12901,7 +13135,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12914,7 +13148,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -12945,7 +13179,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12957,7 +13191,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12970,7 +13204,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -13018,7 +13252,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13030,7 +13264,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13043,7 +13277,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -13062,7 +13296,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13074,7 +13308,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13087,7 +13321,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -13141,7 +13375,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13153,7 +13387,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13166,7 +13400,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -13197,7 +13431,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13209,7 +13443,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13222,7 +13456,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -13472,7 +13706,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13484,7 +13718,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13497,7 +13731,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -13532,7 +13766,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13544,7 +13778,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13557,7 +13791,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Take) GetToken() *Token {
@@ -13627,7 +13861,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13639,7 +13873,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13652,7 +13886,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -13674,7 +13908,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13686,7 +13920,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13699,7 +13933,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -13738,7 +13972,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13750,7 +13984,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13763,7 +13997,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -13817,7 +14051,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13829,7 +14063,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13842,7 +14076,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -13858,7 +14092,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13870,7 +14104,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13883,7 +14117,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -13920,7 +14154,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13932,7 +14166,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13945,7 +14179,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -13997,7 +14231,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14009,7 +14243,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14022,7 +14256,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -14118,7 +14352,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14130,7 +14364,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14143,7 +14377,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -14161,7 +14395,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14173,7 +14407,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14186,7 +14420,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -14201,7 +14435,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14213,7 +14447,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14226,7 +14460,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -14251,7 +14485,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14263,7 +14497,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14276,7 +14510,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -14292,7 +14526,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14304,7 +14538,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14317,7 +14551,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -14361,7 +14595,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14373,7 +14607,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14386,7 +14620,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -14428,7 +14662,7 @@ type IdentityFiles struct {
 
 func (x *IdentityFiles) Reset() {
 	*x = IdentityFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14440,7 +14674,7 @@ func (x *IdentityFiles) String() string {
 func (*IdentityFiles) ProtoMessage() {}
 
 func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14453,7 +14687,7 @@ func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityFiles.ProtoReflect.Descriptor instead.
 func (*IdentityFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *IdentityFiles) GetToken() *Token {
@@ -14484,7 +14718,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14496,7 +14730,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14509,7 +14743,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Identity) GetName() string {
@@ -14562,7 +14796,7 @@ type SigningKeys struct {
 
 func (x *SigningKeys) Reset() {
 	*x = SigningKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14574,7 +14808,7 @@ func (x *SigningKeys) String() string {
 func (*SigningKeys) ProtoMessage() {}
 
 func (x *SigningKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14587,7 +14821,7 @@ func (x *SigningKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKeys.ProtoReflect.Descriptor instead.
 func (*SigningKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SigningKeys) GetCurrent() string {
@@ -14643,7 +14877,7 @@ type RetiredKey struct {
 
 func (x *RetiredKey) Reset() {
 	*x = RetiredKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14655,7 +14889,7 @@ func (x *RetiredKey) String() string {
 func (*RetiredKey) ProtoMessage() {}
 
 func (x *RetiredKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14668,7 +14902,7 @@ func (x *RetiredKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetiredKey.ProtoReflect.Descriptor instead.
 func (*RetiredKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RetiredKey) GetSeed() string {
@@ -14697,7 +14931,7 @@ type RotateSigningKey struct {
 
 func (x *RotateSigningKey) Reset() {
 	*x = RotateSigningKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14709,7 +14943,7 @@ func (x *RotateSigningKey) String() string {
 func (*RotateSigningKey) ProtoMessage() {}
 
 func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14722,7 +14956,7 @@ func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSigningKey.ProtoReflect.Descriptor instead.
 func (*RotateSigningKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RotateSigningKey) GetBegin() string {
@@ -14759,7 +14993,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14771,7 +15005,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14784,7 +15018,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -14819,7 +15053,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14831,7 +15065,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14844,7 +15078,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Redirect) GetId() string {
@@ -14875,7 +15109,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14887,7 +15121,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14900,7 +15134,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -14938,7 +15172,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14950,7 +15184,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14963,7 +15197,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -15021,7 +15255,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15033,7 +15267,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15046,7 +15280,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -15096,7 +15330,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15108,7 +15342,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15121,7 +15355,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -15153,7 +15387,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15165,7 +15399,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15178,7 +15412,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 type FilesUnavailableAnswer struct {
@@ -15189,7 +15423,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15201,7 +15435,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15214,7 +15448,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -15229,7 +15463,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15241,7 +15475,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15254,7 +15488,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -15299,7 +15533,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15311,7 +15545,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15324,7 +15558,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -15410,7 +15644,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15422,7 +15656,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15435,7 +15669,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -15469,7 +15703,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15481,7 +15715,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15494,7 +15728,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -15523,7 +15757,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15535,7 +15769,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15548,7 +15782,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -15576,7 +15810,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15588,7 +15822,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15601,7 +15835,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -15620,7 +15854,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15632,7 +15866,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15645,7 +15879,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -15670,7 +15904,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15682,7 +15916,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15695,7 +15929,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -15757,7 +15991,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15769,7 +16003,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15782,7 +16016,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -15806,7 +16040,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15818,7 +16052,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15831,7 +16065,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -15888,7 +16122,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15900,7 +16134,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15913,7 +16147,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Refusal) GetCode() string {
@@ -15945,7 +16179,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15957,7 +16191,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15970,7 +16204,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 type ReadIndexAnswer struct {
@@ -15983,7 +16217,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15995,7 +16229,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16008,7 +16242,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -16035,7 +16269,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16047,7 +16281,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16060,7 +16294,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -16081,7 +16315,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16093,7 +16327,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16106,7 +16340,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -16140,7 +16374,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16152,7 +16386,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16165,7 +16399,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -16186,7 +16420,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16198,7 +16432,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16211,7 +16445,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -16248,7 +16482,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16260,7 +16494,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16273,7 +16507,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -16314,7 +16548,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16326,7 +16560,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16339,7 +16573,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -16403,7 +16637,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16415,7 +16649,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16428,7 +16662,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -16475,7 +16709,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16487,7 +16721,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16500,7 +16734,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -16541,7 +16775,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16553,7 +16787,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16566,7 +16800,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -16593,7 +16827,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16605,7 +16839,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16618,7 +16852,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 type UpgradeAnswer struct {
@@ -16631,7 +16865,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16643,7 +16877,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16656,7 +16890,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -16682,7 +16916,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16694,7 +16928,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16707,7 +16941,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 type GoAnswer struct {
@@ -16719,7 +16953,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16731,7 +16965,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16744,7 +16978,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -16765,7 +16999,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16777,7 +17011,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16790,7 +17024,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -16816,7 +17050,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16828,7 +17062,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16841,7 +17075,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -16866,7 +17100,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16878,7 +17112,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16891,7 +17125,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -16944,7 +17178,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16956,7 +17190,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16969,7 +17203,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -16981,7 +17215,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16993,7 +17227,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17006,7 +17240,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 type DownloadsAnswer struct {
@@ -17018,7 +17252,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17030,7 +17264,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17043,7 +17277,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -17065,7 +17299,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17077,7 +17311,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17090,7 +17324,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -17124,7 +17358,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17136,7 +17370,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17149,7 +17383,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -17168,7 +17402,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17180,7 +17414,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17193,7 +17427,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -17222,7 +17456,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17234,7 +17468,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17247,7 +17481,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -17325,7 +17559,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17337,7 +17571,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17350,7 +17584,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -17387,7 +17621,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17399,7 +17633,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17412,7 +17646,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -17454,7 +17688,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17466,7 +17700,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17479,7 +17713,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -17513,7 +17747,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17525,7 +17759,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17538,7 +17772,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -17558,7 +17792,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17570,7 +17804,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17583,7 +17817,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -17609,7 +17843,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17621,7 +17855,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17634,7 +17868,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -17651,7 +17885,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17663,7 +17897,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17676,7 +17910,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -17718,7 +17952,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17730,7 +17964,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17743,7 +17977,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -17766,7 +18000,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17778,7 +18012,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17791,7 +18025,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -17825,7 +18059,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17837,7 +18071,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17850,7 +18084,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -17868,7 +18102,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17880,7 +18114,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17893,7 +18127,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -17921,7 +18155,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17933,7 +18167,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17946,7 +18180,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *Blob) GetId() string {
@@ -18082,7 +18316,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18094,7 +18328,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18107,7 +18341,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *Backup) GetId() string {
@@ -18198,7 +18432,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18210,7 +18444,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18223,7 +18457,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -18262,7 +18496,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18274,7 +18508,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18287,7 +18521,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -18343,7 +18577,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18355,7 +18589,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18368,7 +18602,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -18401,7 +18635,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18413,7 +18647,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18426,7 +18660,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -18492,7 +18726,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18504,7 +18738,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18517,7 +18751,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -18577,7 +18811,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18589,7 +18823,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18602,7 +18836,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *Build) GetOwner() string {
@@ -18706,7 +18940,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18718,7 +18952,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18731,7 +18965,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -18761,7 +18995,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18773,7 +19007,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18786,7 +19020,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -18837,7 +19071,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18849,7 +19083,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18862,7 +19096,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -18913,7 +19147,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18925,7 +19159,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18938,7 +19172,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -18990,7 +19224,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19002,7 +19236,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19015,7 +19249,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -19065,7 +19299,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19077,7 +19311,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19090,7 +19324,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -19124,7 +19358,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19136,7 +19370,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19149,7 +19383,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -19169,7 +19403,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19181,7 +19415,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19194,7 +19428,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -19215,7 +19449,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19227,7 +19461,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19240,7 +19474,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -19280,7 +19514,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19292,7 +19526,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19305,7 +19539,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -19381,7 +19615,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19393,7 +19627,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19406,7 +19640,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -19432,7 +19666,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19444,7 +19678,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19457,7 +19691,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -19510,7 +19744,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19522,7 +19756,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19535,7 +19769,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *SavedBase) GetId() string {
@@ -19594,7 +19828,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19606,7 +19840,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19619,7 +19853,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -19667,7 +19901,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19679,7 +19913,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19692,7 +19926,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -19718,7 +19952,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19730,7 +19964,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19743,7 +19977,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -19769,7 +20003,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[252]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19781,7 +20015,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[252]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19794,7 +20028,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -20238,7 +20472,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x89\"\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xf9\"\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -20336,7 +20570,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0eadopt_schedule\x18\xcd\x02 \x01(\v2\x15.ecs.v1.AdoptScheduleH\x00R\radoptSchedule\x129\n" +
 	"\fupdate_batch\x18\xde\x02 \x01(\v2\x13.ecs.v1.UpdateBatchH\x00R\vupdateBatch\x120\n" +
 	"\tset_pools\x18\xe8\x02 \x01(\v2\x10.ecs.v1.SetPoolsH\x00R\bsetPools\x12I\n" +
-	"\x12rotate_signing_key\x18\xfc\x02 \x01(\v2\x18.ecs.v1.RotateSigningKeyH\x00R\x10rotateSigningKey\x12\x14\n" +
+	"\x12rotate_signing_key\x18\xfc\x02 \x01(\v2\x18.ecs.v1.RotateSigningKeyH\x00R\x10rotateSigningKey\x129\n" +
+	"\x0fput_access_rule\x18\x90\x03 \x01(\v2\x0e.ecs.v1.APIKeyH\x00R\rputAccessRule\x123\n" +
+	"\tset_block\x18\x91\x03 \x01(\v2\x13.ecs.v1.PersonBlockH\x00R\bsetBlock\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -20748,7 +20984,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\askipped\x18\a \x03(\tR\askipped\"<\n" +
 	"\fGossipHolder\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xa8\x05\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xd1\x05\n" +
 	"\x06APIKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -20781,7 +21017,27 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fformer_until\x18\xd0\x02 \x01(\x03R\vformerUntil\x12\x19\n" +
 	"\astopped\x18\xd1\x02 \x01(\bR\astopped\x12\x1c\n" +
 	"\tlast_used\x18\xd2\x02 \x01(\x03R\blastUsed\x12)\n" +
-	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\"\xc5\x03\n" +
+	"\x10rotated_by_other\x18\xd3\x02 \x01(\tR\x0erotatedByOther\x12'\n" +
+	"\x04rule\x18\x90\x03 \x01(\v2\x12.ecs.v1.AccessRuleR\x04rule\"\x82\x02\n" +
+	"\n" +
+	"AccessRule\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1a\n" +
+	"\baudience\x18\x02 \x01(\tR\baudience\x12\x16\n" +
+	"\x06domain\x18\x03 \x01(\tR\x06domain\x126\n" +
+	"\x06claims\x18\x04 \x03(\v2\x1e.ecs.v1.AccessRule.ClaimsEntryR\x06claims\x12!\n" +
+	"\fperson_claim\x18\x05 \x01(\tR\vpersonClaim\x12\x12\n" +
+	"\x04life\x18\x06 \x01(\x03R\x04life\x1a9\n" +
+	"\vClaimsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +
+	"\vPersonBlock\x12\x16\n" +
+	"\x06person\x18\x01 \x01(\tR\x06person\x12\x16\n" +
+	"\x06lifted\x18\x02 \x01(\bR\x06lifted\x12\x18\n" +
+	"\astopped\x18\x03 \x01(\bR\astopped\x12\x1d\n" +
+	"\n" +
+	"changed_at\x18\x04 \x01(\x03R\tchangedAt\x12\x1d\n" +
+	"\n" +
+	"changed_by\x18\x05 \x01(\tR\tchangedBy\"\xc5\x03\n" +
 	"\bCeilings\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\x03R\arunning\x12\x1b\n" +
 	"\tmilli_cpu\x18\x02 \x01(\x03R\bmilliCpu\x12\x16\n" +
@@ -20801,7 +21057,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tisolation\x18\r \x01(\tR\tisolation\x12,\n" +
 	"\taudiences\x18\xfc\x02 \x01(\v2\r.ecs.v1.NamesR\taudiences\"\x1d\n" +
 	"\x05Names\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xae\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xd4\x02\n" +
 	"\tJoinToken\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x1d\n" +
@@ -20817,7 +21073,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04uses\x18\t \x01(\rR\x04uses\x12(\n" +
 	"\x06spends\x18\n" +
 	" \x03(\v2\x10.ecs.v1.TokenUseR\x06spends\x12\x15\n" +
-	"\x05proof\x18\xca\x02 \x01(\fR\x05proof\"H\n" +
+	"\x05proof\x18\xca\x02 \x01(\fR\x05proof\x12$\n" +
+	"\rsession_until\x18\x90\x03 \x01(\x03R\fsessionUntil\"H\n" +
 	"\bTokenUse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x12\x0e\n" +
@@ -20830,7 +21087,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xb9\t\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xf4\t\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -20863,7 +21120,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"heldFolder\x12/\n" +
 	"\x06secret\x18\xa2\x02 \x01(\v2\x14.ecs.v1.StoredSecretH\x00R\x06secret\x12/\n" +
 	"\bschedule\x18\xac\x02 \x01(\v2\x10.ecs.v1.ScheduleH\x00R\bschedule\x120\n" +
-	"\ahistory\x18P \x01(\v2\x14.ecs.v1.OwnerHistoryH\x00R\ahistoryB\x06\n" +
+	"\ahistory\x18P \x01(\v2\x14.ecs.v1.OwnerHistoryH\x00R\ahistory\x129\n" +
+	"\fperson_block\x18\x90\x03 \x01(\v2\x13.ecs.v1.PersonBlockH\x00R\vpersonBlockB\x06\n" +
 	"\x04kind\"\x89\x01\n" +
 	"\fOwnerHistory\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12/\n" +
@@ -20886,8 +21144,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0eHistoryFailure\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x14\n" +
-	"\x05batch\x18\x03 \x01(\tR\x05batch\"\xef\n" +
-	"\n" +
+	"\x05batch\x18\x03 \x01(\tR\x05batch\"\x95\v\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -20925,7 +21182,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0ebackup_pending\x18\xa8\x01 \x03(\v2).ecs.v1.SnapshotHeader.BackupPendingEntryR\rbackupPending\x12\x1c\n" +
 	"\thistories\x18P \x01(\x04R\thistories\x12#\n" +
 	"\x05pools\x18\xe8\x02 \x03(\v2\f.ecs.v1.PoolR\x05pools\x127\n" +
-	"\fsigning_keys\x18\xfc\x02 \x01(\v2\x13.ecs.v1.SigningKeysR\vsigningKeys\x1aL\n" +
+	"\fsigning_keys\x18\xfc\x02 \x01(\v2\x13.ecs.v1.SigningKeysR\vsigningKeys\x12$\n" +
+	"\rperson_blocks\x18\x90\x03 \x01(\x04R\fpersonBlocks\x1aL\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
 	"\x05value\x18\x02 \x01(\v2\x0f.ecs.v1.SettingR\x05value:\x028\x01\x1aW\n" +
@@ -21619,7 +21877,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 253)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 256)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -21724,156 +21982,159 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*GossipKeys)(nil),             // 100: ecs.v1.GossipKeys
 	(*GossipHolder)(nil),           // 101: ecs.v1.GossipHolder
 	(*APIKey)(nil),                 // 102: ecs.v1.APIKey
-	(*Ceilings)(nil),               // 103: ecs.v1.Ceilings
-	(*Names)(nil),                  // 104: ecs.v1.Names
-	(*JoinToken)(nil),              // 105: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 106: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 107: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 108: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 109: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 110: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 111: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 112: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 113: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 114: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 115: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 116: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 117: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 118: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 119: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 120: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 121: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 122: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 123: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 124: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 125: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 126: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 127: ecs.v1.Member
-	(*AgentMessage)(nil),           // 128: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 129: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 130: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 131: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 132: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 133: ecs.v1.HandOn
-	(*Taken)(nil),                  // 134: ecs.v1.Taken
-	(*Goodbye)(nil),                // 135: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 136: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 137: ecs.v1.Grant
-	(*Take)(nil),                   // 138: ecs.v1.Take
-	(*CallOff)(nil),                // 139: ecs.v1.CallOff
-	(*Held)(nil),                   // 140: ecs.v1.Held
-	(*HandedOn)(nil),               // 141: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 142: ecs.v1.Leave
-	(*Welcome)(nil),                // 143: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 144: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 145: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 146: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 147: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),            // 148: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 149: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 150: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 151: ecs.v1.HostList
-	(*IdentityFiles)(nil),          // 152: ecs.v1.IdentityFiles
-	(*Identity)(nil),               // 153: ecs.v1.Identity
-	(*SigningKeys)(nil),            // 154: ecs.v1.SigningKeys
-	(*RetiredKey)(nil),             // 155: ecs.v1.RetiredKey
-	(*RotateSigningKey)(nil),       // 156: ecs.v1.RotateSigningKey
-	(*StatusAnswer)(nil),           // 157: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 158: ecs.v1.Redirect
-	(*Refused)(nil),                // 159: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 160: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 161: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 162: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 163: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 164: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 165: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 166: ecs.v1.AttachInput
-	(*InputData)(nil),              // 167: ecs.v1.InputData
-	(*WindowSize)(nil),             // 168: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 169: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 170: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 171: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 172: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 173: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 174: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 175: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 176: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 177: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 178: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 179: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 180: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 181: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 182: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 183: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 184: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 185: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 186: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 187: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 188: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 189: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 190: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 191: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 192: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 193: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 194: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 195: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 196: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 197: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 198: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 199: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 200: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 201: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 202: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 203: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 204: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 205: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 206: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 207: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 208: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 209: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 210: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 211: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 212: ecs.v1.Blob
-	(*Backup)(nil),                 // 213: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 214: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 215: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 216: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 217: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 218: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 219: ecs.v1.Build
-	(*BuildLine)(nil),              // 220: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 221: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 222: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 223: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 224: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 225: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 226: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 227: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 228: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 229: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 230: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 231: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 232: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 233: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 234: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 235: ecs.v1.NetworkAnswer
-	nil,                            // 236: ecs.v1.Spec.LabelsEntry
-	nil,                            // 237: ecs.v1.Headers.ByHostEntry
-	nil,                            // 238: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 239: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 240: ecs.v1.Node.AttributesEntry
-	nil,                            // 241: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 242: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 243: ecs.v1.Pool.AttributesEntry
-	nil,                            // 244: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 245: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 246: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 247: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 248: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 249: ecs.v1.TriesAnswer.TriesEntry
-	nil,                            // 250: ecs.v1.Assignment.IdentityFilesEntry
-	nil,                            // 251: ecs.v1.IdentityFiles.FilesEntry
-	(*ImageManifest_Layer)(nil),    // 252: ecs.v1.ImageManifest.Layer
+	(*AccessRule)(nil),             // 103: ecs.v1.AccessRule
+	(*PersonBlock)(nil),            // 104: ecs.v1.PersonBlock
+	(*Ceilings)(nil),               // 105: ecs.v1.Ceilings
+	(*Names)(nil),                  // 106: ecs.v1.Names
+	(*JoinToken)(nil),              // 107: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 108: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 109: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 110: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 111: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 112: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 113: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 114: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 115: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 116: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 117: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 118: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 119: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 120: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 121: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 122: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 123: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 124: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 125: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 126: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 127: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 128: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 129: ecs.v1.Member
+	(*AgentMessage)(nil),           // 130: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 131: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 132: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 133: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 134: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 135: ecs.v1.HandOn
+	(*Taken)(nil),                  // 136: ecs.v1.Taken
+	(*Goodbye)(nil),                // 137: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 138: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 139: ecs.v1.Grant
+	(*Take)(nil),                   // 140: ecs.v1.Take
+	(*CallOff)(nil),                // 141: ecs.v1.CallOff
+	(*Held)(nil),                   // 142: ecs.v1.Held
+	(*HandedOn)(nil),               // 143: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 144: ecs.v1.Leave
+	(*Welcome)(nil),                // 145: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 146: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 147: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 148: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 149: ecs.v1.TurnAnswer
+	(*MoveRequest)(nil),            // 150: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 151: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 152: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 153: ecs.v1.HostList
+	(*IdentityFiles)(nil),          // 154: ecs.v1.IdentityFiles
+	(*Identity)(nil),               // 155: ecs.v1.Identity
+	(*SigningKeys)(nil),            // 156: ecs.v1.SigningKeys
+	(*RetiredKey)(nil),             // 157: ecs.v1.RetiredKey
+	(*RotateSigningKey)(nil),       // 158: ecs.v1.RotateSigningKey
+	(*StatusAnswer)(nil),           // 159: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 160: ecs.v1.Redirect
+	(*Refused)(nil),                // 161: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 162: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 163: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 164: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 165: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 166: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 167: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 168: ecs.v1.AttachInput
+	(*InputData)(nil),              // 169: ecs.v1.InputData
+	(*WindowSize)(nil),             // 170: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 171: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 172: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 173: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 174: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 175: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 176: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 177: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 178: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 179: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 180: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 181: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 182: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 183: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 184: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 185: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 186: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 187: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 188: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 189: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 190: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 191: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 192: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 193: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 194: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 195: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 196: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 197: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 198: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 199: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 200: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 201: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 202: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 203: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 204: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 205: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 206: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 207: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 208: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 209: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 210: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 211: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 212: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 213: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 214: ecs.v1.Blob
+	(*Backup)(nil),                 // 215: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 216: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 217: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 218: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 219: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 220: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 221: ecs.v1.Build
+	(*BuildLine)(nil),              // 222: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 223: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 224: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 225: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 226: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 227: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 228: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 229: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 230: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 231: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 232: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 233: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 234: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 235: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 236: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 237: ecs.v1.NetworkAnswer
+	nil,                            // 238: ecs.v1.Spec.LabelsEntry
+	nil,                            // 239: ecs.v1.Headers.ByHostEntry
+	nil,                            // 240: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 241: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 242: ecs.v1.Node.AttributesEntry
+	nil,                            // 243: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 244: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 245: ecs.v1.Pool.AttributesEntry
+	nil,                            // 246: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 247: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 248: ecs.v1.AccessRule.ClaimsEntry
+	nil,                            // 249: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 250: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 251: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 252: ecs.v1.TriesAnswer.TriesEntry
+	nil,                            // 253: ecs.v1.Assignment.IdentityFilesEntry
+	nil,                            // 254: ecs.v1.IdentityFiles.FilesEntry
+	(*ImageManifest_Layer)(nil),    // 255: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -21884,17 +22145,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	236, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	238, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	14,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	13,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	168, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	170, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	12,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	5,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	6,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	153, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
-	237, // 16: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	238, // 17: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	239, // 18: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	155, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
+	239, // 16: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	240, // 17: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	241, // 18: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	9,   // 19: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	17,  // 20: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
 	23,  // 21: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
@@ -21905,7 +22166,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	20,  // 26: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	19,  // 27: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	22,  // 28: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	240, // 29: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	242, // 29: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	26,  // 30: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	28,  // 31: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	30,  // 32: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -21932,7 +22193,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	96,  // 53: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
 	97,  // 54: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
 	98,  // 55: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	123, // 56: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	125, // 56: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	29,  // 57: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
 	89,  // 58: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
 	64,  // 59: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
@@ -21947,12 +22208,12 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	84,  // 68: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	58,  // 69: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	59,  // 70: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	212, // 71: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	212, // 72: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	216, // 73: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	217, // 74: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	217, // 75: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	224, // 76: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	214, // 71: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	214, // 72: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	218, // 73: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	219, // 74: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	219, // 75: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	226, // 76: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	42,  // 77: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	43,  // 78: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	44,  // 79: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -21961,223 +22222,228 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	48,  // 82: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	38,  // 83: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	39,  // 84: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	219, // 85: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	221, // 86: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	222, // 87: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	223, // 88: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	221, // 85: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	223, // 86: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	224, // 87: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	225, // 88: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	41,  // 89: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	213, // 90: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	213, // 91: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	214, // 92: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	215, // 90: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	215, // 91: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	216, // 92: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	10,  // 93: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	116, // 94: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	118, // 95: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	118, // 94: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	120, // 95: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
 	46,  // 96: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
 	47,  // 97: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
 	90,  // 98: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
 	91,  // 99: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
 	92,  // 100: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	117, // 101: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	119, // 101: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
 	68,  // 102: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
 	80,  // 103: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
-	156, // 104: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
-	0,   // 105: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	25,  // 106: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	32,  // 107: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	34,  // 108: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	32,  // 109: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	32,  // 110: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	18,  // 111: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	24,  // 112: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	32,  // 113: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	32,  // 114: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	6,   // 115: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	32,  // 116: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	32,  // 117: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	32,  // 118: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	32,  // 119: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	25,  // 120: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 121: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	15,  // 122: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 123: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	113, // 124: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	56,  // 125: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	56,  // 126: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	56,  // 127: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	62,  // 128: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	241, // 129: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	55,  // 130: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	60,  // 131: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	66,  // 132: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	71,  // 133: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	74,  // 134: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	76,  // 135: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	242, // 136: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	11,  // 137: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	81,  // 138: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
-	243, // 139: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
-	244, // 140: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	85,  // 141: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	245, // 142: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	102, // 143: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	102, // 144: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	105, // 145: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	107, // 146: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	99,  // 147: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	99,  // 148: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	99,  // 149: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	103, // 150: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	104, // 151: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	104, // 152: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	104, // 153: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	104, // 154: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	104, // 155: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
-	106, // 156: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	112, // 157: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	25,  // 158: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 159: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	54,  // 160: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	102, // 161: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	105, // 162: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	107, // 163: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	120, // 164: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	100, // 165: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	101, // 166: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	55,  // 167: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	60,  // 168: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	63,  // 169: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	86,  // 170: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	57,  // 171: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	56,  // 172: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	212, // 173: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	217, // 174: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	224, // 175: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	219, // 176: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	213, // 177: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	215, // 178: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	9,   // 179: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	114, // 180: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	109, // 181: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	110, // 182: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	111, // 183: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	79,  // 184: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	246, // 185: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	247, // 186: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	248, // 187: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	81,  // 188: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
-	154, // 189: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
-	115, // 190: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	122, // 191: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	115, // 192: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 193: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	121, // 194: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	122, // 195: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	115, // 196: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	121, // 197: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	249, // 198: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	175, // 199: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	129, // 200: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	130, // 201: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	132, // 202: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	135, // 203: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	133, // 204: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	134, // 205: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	25,  // 206: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	32,  // 207: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	32,  // 208: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	151, // 209: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	131, // 210: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	32,  // 211: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	18,  // 212: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	24,  // 213: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	32,  // 214: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	143, // 215: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	144, // 216: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	145, // 217: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	150, // 218: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	157, // 219: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	158, // 220: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	159, // 221: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	142, // 222: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	137, // 223: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	138, // 224: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	141, // 225: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	139, // 226: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	151, // 227: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	152, // 228: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
-	32,  // 229: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	32,  // 230: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	140, // 231: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	140, // 232: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	140, // 233: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	32,  // 234: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	32,  // 235: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	54,  // 236: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	32,  // 237: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 238: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	15,  // 239: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	7,   // 240: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	250, // 241: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
-	32,  // 242: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	32,  // 243: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	32,  // 244: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	32,  // 245: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	7,   // 246: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	32,  // 247: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
-	251, // 248: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
-	155, // 249: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
-	32,  // 250: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	32,  // 251: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	32,  // 252: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	32,  // 253: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	32,  // 254: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	167, // 255: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	168, // 256: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	28,  // 257: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	172, // 258: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 259: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	25,  // 260: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	175, // 261: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	28,  // 262: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 263: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	25,  // 264: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	175, // 265: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	175, // 266: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	175, // 267: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 268: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	175, // 269: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	175, // 270: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	175, // 271: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	175, // 272: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	175, // 273: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	197, // 274: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	32,  // 275: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	32,  // 276: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	200, // 277: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	32,  // 278: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	201, // 279: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	175, // 280: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	107, // 281: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	175, // 282: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	32,  // 283: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	218, // 284: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	218, // 285: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	220, // 286: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	220, // 287: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	252, // 288: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	32,  // 289: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	232, // 290: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	32,  // 291: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	19,  // 292: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	8,   // 293: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	83,  // 294: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	85,  // 295: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	126, // 296: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	297, // [297:297] is the sub-list for method output_type
-	297, // [297:297] is the sub-list for method input_type
-	297, // [297:297] is the sub-list for extension type_name
-	297, // [297:297] is the sub-list for extension extendee
-	0,   // [0:297] is the sub-list for field type_name
+	158, // 104: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
+	102, // 105: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
+	104, // 106: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
+	0,   // 107: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	25,  // 108: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	32,  // 109: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	34,  // 110: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	32,  // 111: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	32,  // 112: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	18,  // 113: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	24,  // 114: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	32,  // 115: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	32,  // 116: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	6,   // 117: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	32,  // 118: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	32,  // 119: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	32,  // 120: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	32,  // 121: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	25,  // 122: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 123: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	15,  // 124: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 125: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	115, // 126: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	56,  // 127: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	56,  // 128: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	56,  // 129: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	62,  // 130: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	243, // 131: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	55,  // 132: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	60,  // 133: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	66,  // 134: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	71,  // 135: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	74,  // 136: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	76,  // 137: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	244, // 138: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	11,  // 139: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	81,  // 140: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
+	245, // 141: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
+	246, // 142: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	85,  // 143: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	247, // 144: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	102, // 145: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	102, // 146: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	107, // 147: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	109, // 148: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	99,  // 149: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	99,  // 150: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	99,  // 151: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	105, // 152: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	103, // 153: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
+	248, // 154: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
+	106, // 155: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	106, // 156: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	106, // 157: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	106, // 158: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	106, // 159: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
+	108, // 160: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	114, // 161: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	25,  // 162: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 163: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	54,  // 164: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	102, // 165: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	107, // 166: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	109, // 167: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	122, // 168: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	100, // 169: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	101, // 170: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	55,  // 171: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	60,  // 172: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	63,  // 173: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	86,  // 174: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	57,  // 175: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	56,  // 176: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	214, // 177: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	219, // 178: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	226, // 179: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	221, // 180: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	215, // 181: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	217, // 182: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	9,   // 183: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	116, // 184: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	111, // 185: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	104, // 186: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
+	112, // 187: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	113, // 188: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	79,  // 189: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	249, // 190: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	250, // 191: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	251, // 192: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	81,  // 193: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
+	156, // 194: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
+	117, // 195: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	124, // 196: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	117, // 197: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 198: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	123, // 199: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	124, // 200: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	117, // 201: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	123, // 202: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	252, // 203: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	177, // 204: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	131, // 205: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	132, // 206: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	134, // 207: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	137, // 208: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	135, // 209: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	136, // 210: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	25,  // 211: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	32,  // 212: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	32,  // 213: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	153, // 214: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	133, // 215: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	32,  // 216: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	18,  // 217: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	24,  // 218: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	32,  // 219: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	145, // 220: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	146, // 221: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	147, // 222: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	152, // 223: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	159, // 224: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	160, // 225: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	161, // 226: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	144, // 227: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	139, // 228: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	140, // 229: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	143, // 230: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	141, // 231: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	153, // 232: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	154, // 233: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
+	32,  // 234: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	32,  // 235: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	142, // 236: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	142, // 237: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	142, // 238: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	32,  // 239: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	32,  // 240: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	54,  // 241: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	32,  // 242: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 243: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	15,  // 244: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	7,   // 245: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	253, // 246: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
+	32,  // 247: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	32,  // 248: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	32,  // 249: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	32,  // 250: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	7,   // 251: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	32,  // 252: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
+	254, // 253: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
+	157, // 254: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
+	32,  // 255: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	32,  // 256: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	32,  // 257: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	32,  // 258: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	32,  // 259: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	169, // 260: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	170, // 261: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	28,  // 262: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	174, // 263: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 264: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	25,  // 265: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	177, // 266: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	28,  // 267: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 268: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	25,  // 269: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	177, // 270: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	177, // 271: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	177, // 272: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	184, // 273: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	177, // 274: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	177, // 275: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	177, // 276: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	177, // 277: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	177, // 278: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	199, // 279: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	32,  // 280: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	32,  // 281: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	202, // 282: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	32,  // 283: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	203, // 284: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	177, // 285: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	109, // 286: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	177, // 287: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	32,  // 288: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	220, // 289: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	220, // 290: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	222, // 291: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	222, // 292: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	255, // 293: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	32,  // 294: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	234, // 295: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	32,  // 296: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	19,  // 297: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	8,   // 298: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	83,  // 299: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	85,  // 300: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	128, // 301: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	302, // [302:302] is the sub-list for method output_type
+	302, // [302:302] is the sub-list for method input_type
+	302, // [302:302] is the sub-list for extension type_name
+	302, // [302:302] is the sub-list for extension extendee
+	0,   // [0:302] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -22264,9 +22530,11 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_UpdateBatch)(nil),
 		(*Command_SetPools)(nil),
 		(*Command_RotateSigningKey)(nil),
+		(*Command_PutAccessRule)(nil),
+		(*Command_SetBlock)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[68].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[108].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[110].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -22292,9 +22560,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Secret)(nil),
 		(*SnapshotRecord_Schedule)(nil),
 		(*SnapshotRecord_History)(nil),
+		(*SnapshotRecord_PersonBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[120].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[128].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[122].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[130].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -22302,8 +22571,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[129].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[136].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[131].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[138].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -22319,8 +22588,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_Hosts)(nil),
 		(*ControlMessage_Identity)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[159].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[166].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[161].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[168].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -22331,7 +22600,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   253,
+			NumMessages:   256,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

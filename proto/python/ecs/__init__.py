@@ -49,6 +49,7 @@ from ._failures import FailureGroup
 from ._identity import Identity, SigningKey
 from ._images import StoredImage
 from ._items import Input, Item
+from ._login import login
 from ._network import Network, RefusedHost
 from ._options import BatchOptions, RegistryAuth, Retry, RetryOptions, TaskOptions, Webhook
 from ._result import Result
@@ -125,6 +126,7 @@ __all__ = [
     "Unreachable",
     "WaitTimeout",
     "Webhook",
+    "login",
     "read_table",
 ]
 

@@ -3,6 +3,8 @@ package apitest
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/http"
 	"sync"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"ecs/control/api/tasks"
 	"ecs/control/auth"
 	"ecs/control/auth/identity"
+	"ecs/control/auth/idtoken"
 	"ecs/control/batch"
 	"ecs/control/batch/schedule"
 	"ecs/control/cluster/settings"
@@ -94,6 +97,10 @@ func NewHandler(c Config) *Handler {
 	if c.KeyUsed == nil {
 		c.KeyUsed = func(string) {}
 	}
+	if keyring, ok := c.Auth.(*auth.Keyring); ok {
+		keyring.AcceptPersons(c.Sealer.MAC)
+	}
+	c.IDTokens = idtoken.NewVerifier(loopbackOnly{}, c.Now, c.Log)
 	s, stopping := c.Services, make(chan struct{})
 	fakes := agents{c.Backend, c.Outputs, c.Inputs, c.Tunnels, c.Meter, c.DiscardError}
 	s.Tasks, s.Agents, s.Memory = c.Tasks, fakes, limit.NewBudget(cmp.Or(c.OutputBudget, 64<<20))
@@ -106,6 +113,17 @@ func NewHandler(c Config) *Handler {
 	s.Sandboxes = sandbox.New(sandbox.Config{State: s.State, Change: c.Change, Admission: s.Admission, Tasks: c.Tasks, Images: c.StoredImages,
 		Agents: fakes, Saves: c.Saves, Limits: cmp.Or(c.CallLimits, tunnel.DefaultLimits), Memory: s.Memory, Log: c.Log})
 	return &Handler{Handler: httpapi.New(s, c.Auth), Detach: sync.OnceFunc(func() { close(stopping) }), sandboxes: s.Sandboxes}
+}
+
+// loopbackOnly keeps a test from reaching a real issuer.
+type loopbackOnly struct{}
+
+// RoundTrip implements http.RoundTripper.
+func (loopbackOnly) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Hostname() != "127.0.0.1" {
+		return nil, errors.New("tests reach only 127.0.0.1")
+	}
+	return http.DefaultTransport.RoundTrip(r)
 }
 
 // Close shuts everything down.

@@ -30,6 +30,8 @@ type Context struct {
 	Dir string `yaml:"dir,omitempty"`
 	// Before is the context that was current when `ecsctl dev up` chose this one.
 	Before string `yaml:"before,omitempty"`
+	// Login is set if Key and Secret come from `ecsctl login`.
+	Login *Login `yaml:"login,omitempty"`
 	// Unknown has the other settings, which are mistakes or come from a later release.
 	Unknown map[string]any `yaml:",inline"`
 }

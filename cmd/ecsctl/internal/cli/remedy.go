@@ -56,8 +56,12 @@ func WithListHint(err error, lists string) error {
 	return err
 }
 
-// Remedy is like the function Remedy, but names the context if its cluster does not answer.
+// Remedy is like the function Remedy, but names the context if its cluster does not answer or refuses a login's
+// credential.
 func (t *Target) Remedy(err error) string {
+	if t.renewal != nil && errors.Is(err, &api.Problem{Code: api.CodeUnauthorized}) {
+		return t.renewal.remedy()
+	}
 	var dial *net.OpError
 	if len(t.context.Endpoints) == 0 || !errors.As(err, &dial) || dial.Op != "dial" {
 		return Remedy(err)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"fmt"
 	"os"
@@ -24,8 +25,9 @@ type Target struct {
 
 	vars        Vars
 	contextFlag string
-	contextName string  // the name of the loaded context; empty if no context is used
-	context     Context // set by useContext
+	contextName string   // the name of the loaded context; empty if no context is used
+	context     Context  // set by useContext
+	renewal     *renewal // set by Access if it returns a credential from `ecsctl login`
 }
 
 func (t *Target) declare(flags *pflag.FlagSet) {
@@ -42,22 +44,44 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 	if err := t.useContext(); err != nil {
 		return nil, "", "", nil, err
 	}
-	if key, secret = t.given(t.Key, "ECS_KEY"), t.given(t.Secret, "ECS_SECRET"); key == "" && secret == "" {
+	key, secret = t.given(t.Key, "ECS_KEY"), t.given(t.Secret, "ECS_SECRET")
+	isSaved := key == "" && secret == ""
+	if isSaved {
 		key, secret = t.context.Key, t.context.Secret
 	}
 	if key == "" || secret == "" {
 		return nil, "", "", nil, Usagef("an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret (`ecsctl dev status` prints those of a dev cluster on this machine)")
 	}
+	if urls, roots, err = t.Cluster(); err != nil {
+		return nil, "", "", nil, err
+	}
+	if isSaved && t.context.Login != nil {
+		if t.renewal == nil {
+			t.renewal = &renewal{vars: t.vars, name: t.contextName, urls: urls, roots: roots, saved: t.context}
+		}
+		key, secret = t.renewal.credentials(context.Background())
+	}
+	return urls, key, secret, roots, nil
+}
+
+// Cluster is like Access, for a command that needs no key.
+func (t *Target) Cluster() (urls []string, roots *x509.CertPool, err error) {
+	if err := t.useContext(); err != nil {
+		return nil, nil, err
+	}
 	if file := t.CAFile(); file != "" {
 		if roots, err = ReadRoots(file); err != nil {
-			return nil, "", "", nil, err
+			return nil, nil, err
 		}
 	}
 	if len(t.context.Endpoints) > 0 && t.given(t.Endpoint, "ECS_ENDPOINT") == "" {
-		return t.context.Endpoints, key, secret, roots, nil
+		return t.context.Endpoints, roots, nil
 	}
-	return t.Endpoints(), key, secret, roots, nil
+	return t.Endpoints(), roots, nil
 }
+
+// LastLogin returns the name of the context that Cluster has used, and its Login, which may be nil.
+func (t *Target) LastLogin() (name string, _ *Login) { return t.contextName, t.context.Login }
 
 // CAFile returns the file from which Access has read the authorities, or "".
 func (t *Target) CAFile() string { return cmp.Or(t.given(t.CACert, "ECS_CA_CERT"), t.context.CACert) }
@@ -70,6 +94,9 @@ func (t *Target) Client(options ...api.Option) (*api.Client, error) {
 	}
 	if roots != nil {
 		options = append(options, api.WithRoots(roots))
+	}
+	if t.renewal != nil {
+		options = append(options, api.WithCredentials(t.renewal.credentials))
 	}
 	c, err := api.New(urls, key, secret, options...)
 	if err != nil {

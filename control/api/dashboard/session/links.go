@@ -39,6 +39,7 @@ func (s *Sessions) createLink(w http.ResponseWriter, r *route.Request) error {
 	}
 	secret, expires := rand.Text(), s.Now().Add(linkLifetime).UTC()
 	link := access.Token{Hash: sha256.Sum256([]byte(secret)), Role: state.RoleLink, CreatedBy: key, Proof: r.Caller.Proof}
+	link.SessionUntil = r.Caller.Until
 	put := state.PutToken{Token: link, TTL: linkLifetime}
 	if err := s.Change(r.Context(), put, "create a link to the dashboard"); err != nil {
 		return err

@@ -51,11 +51,15 @@ func grant(until int64) auth.Grant {
 
 // Begin sets the cookie for a caller whose secret or link was checked.
 func (s *Sessions) Begin(w http.ResponseWriter, r *route.Request, who access.Principal) error {
-	token, err := s.Tokens.Issue(who, grant(s.Now().Add(sessionLifetime).Unix()))
+	now, life := s.Now(), sessionLifetime
+	if !who.Until.IsZero() { // a session must not prolong a short-lived credential
+		life = min(life, who.Until.Sub(now))
+	}
+	token, err := s.Tokens.Issue(who, grant(now.Add(life).Unix()))
 	if err != nil {
 		return err
 	}
-	setSession(w, r, token, int(sessionLifetime/time.Second))
+	setSession(w, r, token, int(life/time.Second))
 	return nil
 }
 

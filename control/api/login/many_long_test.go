@@ -1,0 +1,5 @@
+//go:build long
+
+package login_test
+
+func init() { manyLogins = 100_000 }

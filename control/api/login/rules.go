@@ -1,0 +1,182 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/auth/idtoken"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+const (
+	// gcloudAudience is the audience of all ID tokens that gcloud prints for people.
+	gcloudAudience = "32555940559.apps.googleusercontent.com"
+	// changeWithin limits a change that does not end with its request.
+	changeWithin = 30 * time.Second
+)
+
+// setRule serves PUT /v2/access/rules/{name}.
+func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
+	k, err := route.Parse(r, parseRule)
+	if err != nil {
+		return err
+	}
+	k.ID, k.Name, k.CreatedBy = route.RandomHex()[:access.RuleIDLength], r.PathValue("name"), r.Caller.Key
+	if err := access.CheckTeam(k.Name); err != nil {
+		return route.Refusal(api.CodeBadRequest, "the name of a rule "+err.Error())
+	}
+	r.Details = []slog.Attr{slog.Any("terms", renderRule(&k).AccessTerms)}
+	if err := idtoken.CheckRule(k.Rule, h.ownIssuer()); err != nil {
+		return route.Refusal(api.CodeBadRequest, err.Error())
+	}
+	if err := h.needLogVersion(r); err != nil {
+		return err
+	}
+	old := ruleNamed(h.State.Snapshot(), k.Name)
+	if err := h.changeEvenOwnAccess(r, state.PutAccessRule{Key: k}, "store the access rule "+k.Name); err != nil {
+		return err
+	}
+	stored := ruleNamed(h.State.Snapshot(), k.Name)
+	if stored == nil {
+		return route.Refusal(api.CodeStale, "somebody has just removed the rule")
+	}
+	answer := renderRule(stored)
+	if old != nil && old.ID != stored.ID {
+		answer.Replaced = old.ID
+	}
+	r.Details = append(r.Details, slog.String("key", answer.Key), slog.String("replaced", answer.Replaced))
+	if k.Rule.Audience == gcloudAudience {
+		w.Header().Set(api.HeaderNotice, "all of gcloud's tokens for people have this audience, so any other service "+
+			"to which a person sends one can log in as that person for up to an hour")
+	}
+	return route.WriteJSON(w, http.StatusOK, answer)
+}
+
+func ruleNamed(sn *state.Snapshot, name string) *access.Key {
+	for k := range sn.AccessRules() {
+		if k.Name == name {
+			return k
+		}
+	}
+	return nil
+}
+
+// block serves POST /v2/access/blocks.
+func (h *Resource) block(w http.ResponseWriter, r *route.Request) error {
+	b, err := route.Parse(r, parseBlock)
+	if err != nil {
+		return err
+	}
+	if err := h.setBlock(r, b); err != nil {
+		return err
+	}
+	for stored := range h.State.Snapshot().Blocks() {
+		if stored.Person == b.Person {
+			b = *stored
+		}
+	}
+	return route.WriteJSON(w, http.StatusOK, renderBlock(&b))
+}
+
+// unblock serves DELETE /v2/access/blocks.
+func (h *Resource) unblock(w http.ResponseWriter, r *route.Request) error {
+	person := r.Query.Get("person")
+	if err := checkPerson(person); err != nil {
+		return route.BadParameter("person", err.Error())
+	}
+	return route.NoContent(w, h.setBlock(r, access.Block{Person: access.FoldName(person), Lifted: true}))
+}
+
+func (h *Resource) setBlock(r *route.Request, b access.Block) error {
+	r.Details = []slog.Attr{slog.String("blocked_person", b.Person), slog.Bool("stop", b.Stopped)}
+	if err := h.needLogVersion(r); err != nil {
+		return err
+	}
+	b.ChangedBy = r.Caller.Key
+	return h.changeEvenOwnAccess(r, state.SetBlock{Block: b}, "change the block of a person")
+}
+
+// needLogVersion refuses a change that control nodes of earlier releases would not understand.
+func (h *Resource) needLogVersion(r *route.Request) error {
+	if err := h.State.Sync(r.Context()); err != nil {
+		return err
+	}
+	if h.State.Snapshot().LogVersion() < state.LogVersionAccessRules {
+		return state.ErrLogVersionPending("an access rule or a block")
+	}
+	return nil
+}
+
+// changeEvenOwnAccess commits a command that may end the caller's credential. That cancels the request's context, but
+// the caller must still get the answer.
+func (h *Resource) changeEvenOwnAccess(r *route.Request, c state.Command, what string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), changeWithin)
+	defer cancel()
+	return h.Change(ctx, c, what)
+}
+
+// list serves GET /v2/access.
+func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
+	if err := h.State.Sync(r.Context()); err != nil {
+		return err
+	}
+	sn := h.State.Snapshot()
+	answer := api.Access{Rules: []api.AccessRule{}, People: peopleWithWork(sn, h.Now()), Blocks: []api.PersonBlock{}}
+	for k := range sn.AccessRules() {
+		answer.Rules = append(answer.Rules, renderRule(k))
+	}
+	slices.SortFunc(answer.Rules, func(a, b api.AccessRule) int { return cmp.Compare(a.Name, b.Name) })
+	for b := range sn.Blocks() {
+		if !b.Lifted {
+			answer.Blocks = append(answer.Blocks, renderBlock(b))
+		}
+	}
+	return route.WriteJSON(w, http.StatusOK, answer)
+}
+
+// peopleWithWork finds the people by what they have submitted, because logins are not stored.
+func peopleWithWork(sn *state.Snapshot, now time.Time) []api.PersonWork {
+	byKey := map[string]*api.PersonWork{}
+	count := func(t *task.Task, add func(*api.PersonWork)) {
+		key := t.Submitter()
+		rule, person, ok := access.SplitPersonKey(key)
+		if !ok {
+			return
+		}
+		if byKey[key] == nil {
+			team, _ := access.TeamOf(t.Owner)
+			byKey[key] = &api.PersonWork{Person: person, Key: key, Team: team, Revoked: true}
+			if k := sn.Key(key); k != nil {
+				byKey[key].Rule, byKey[key].Revoked = sn.Key(rule).Name, !k.ValidAt(now)
+			}
+		}
+		add(byKey[key])
+	}
+	for t := range sn.Unfinished() {
+		if t.Batch == "" {
+			count(t, func(p *api.PersonWork) { p.Tasks++ })
+		}
+	}
+	for b := range sn.Batches() {
+		if !b.Finished() {
+			count(b.Template, func(p *api.PersonWork) { p.Batches++ })
+		}
+	}
+	for s := range sn.Schedules().All() {
+		count(s.Input.Template, func(p *api.PersonWork) { p.Schedules = append(p.Schedules, s.Name) })
+	}
+	people := []api.PersonWork{}
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		people = append(people, *byKey[key])
+	}
+	return people
+}

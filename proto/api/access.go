@@ -1,0 +1,119 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// MaxIDToken is the maximum length of an ID token, in bytes.
+const MaxIDToken = 32 << 10
+
+// CredentialRequest trades an OpenID Connect ID token for a Credential.
+type CredentialRequest struct {
+	Token string `json:"token"`
+	// Rule names the access rule to use. It is required if several rules match the token.
+	Rule string `json:"rule,omitempty"`
+}
+
+// Credential is a short-lived API key and its secret. A person gets the same key at each login under one rule.
+type Credential struct {
+	Key       string    `json:"key"`
+	Secret    string    `json:"secret"`
+	ExpiresAt time.Time `json:"expires_at"`
+	Person    string    `json:"person"`
+	Rule      string    `json:"rule"`
+	Team      string    `json:"team"`
+	Role      string    `json:"role"`
+}
+
+// AccessTerms say whose ID tokens an access rule accepts, and what their holders get. A token must meet all
+// conditions, and whole values are compared.
+type AccessTerms struct {
+	Issuer   string `json:"issuer"`
+	Audience string `json:"audience"`
+	Domain   string `json:"domain,omitempty"` // of the verified address
+	// Claims has the value that each claim must be, or contain if it is a list. The claim email must also be verified.
+	Claims map[string]string `json:"claims,omitempty"`
+	// PersonClaim is the claim that names the person. By default it is email, repository, project_path or sub,
+	// depending on the conditions.
+	PersonClaim string   `json:"person_claim,omitempty"`
+	Team        string   `json:"team"`
+	Role        string   `json:"role"`
+	Life        Duration `json:"life,omitzero"` // of a credential; zero: one hour
+}
+
+// AccessRule is a stored access rule.
+type AccessRule struct {
+	Name string `json:"name"`
+	// Key is the id under which the rule is listed among the keys. Use it to set limits, and to revoke the rule.
+	Key string `json:"key"`
+	AccessTerms
+	// Replaced is the key of the rule that the request has revoked. It is only in the answer of SetAccessRule.
+	Replaced string `json:"replaced,omitempty"`
+}
+
+// Access says who may log in, and what those who did have left in the cluster.
+type Access struct {
+	Rules  []AccessRule  `json:"rules"`
+	People []PersonWork  `json:"people"` // only those with unfinished work or schedules
+	Blocks []PersonBlock `json:"blocks"`
+}
+
+// PersonWork is what a person has submitted under one rule, and what has not ended.
+type PersonWork struct {
+	Person    string   `json:"person"`
+	Key       string   `json:"key"`
+	Rule      string   `json:"rule,omitempty"` // empty: the cluster no longer knows it
+	Team      string   `json:"team"`
+	Revoked   bool     `json:"revoked,omitempty"` // the person is blocked, or the rule has ended
+	Tasks     int      `json:"tasks"`             // without the items of batches
+	Batches   int      `json:"batches"`
+	Schedules []string `json:"schedules,omitempty"`
+}
+
+// PersonBlock says that a person is blocked.
+type PersonBlock struct {
+	Person    string    `json:"person"`
+	BlockedAt time.Time `json:"blocked_at"`
+	BlockedBy string    `json:"blocked_by"` // a key
+}
+
+// BlockRequest blocks a person.
+type BlockRequest struct {
+	Person string `json:"person"`
+	Stop   bool   `json:"stop,omitempty"` // also cancel the person's tasks and batches, and drop their webhooks
+}
+
+// LogIn trades an ID token for a credential. The client needs no key for this call.
+func (c *Client) LogIn(ctx context.Context, r CredentialRequest) (*Credential, error) {
+	return fetch[Credential](ctx, c, call{method: http.MethodPost, path: "/v2/login", from: r})
+}
+
+// Access returns the access rules, the people who have work in the cluster, and the blocks.
+func (c *Client) Access(ctx context.Context) (*Access, error) {
+	return fetch[Access](ctx, c, call{method: http.MethodGet, path: "/v2/access"})
+}
+
+// SetAccessRule creates or replaces an access rule. Any change other than of Life revokes the old rule, which ends the
+// credentials and stops the schedules of all who have logged in under it. To remove a rule, pass its Key to RevokeKey.
+func (c *Client) SetAccessRule(ctx context.Context, name string, terms AccessTerms) (*AccessRule, error) {
+	path := "/v2/access/rules/" + url.PathEscape(name)
+	return fetch[AccessRule](ctx, c, call{method: http.MethodPut, path: path, from: terms})
+}
+
+// BlockPerson ends a person's credentials and stops their schedules, under all rules, and refuses their logins.
+func (c *Client) BlockPerson(ctx context.Context, r BlockRequest) (*PersonBlock, error) {
+	return fetch[PersonBlock](ctx, c, call{method: http.MethodPost, path: "/v2/access/blocks", from: r})
+}
+
+// UnblockPerson lets a person log in again, and restarts their schedules. Their earlier credentials stay invalid.
+func (c *Client) UnblockPerson(ctx context.Context, person string) error {
+	query := url.Values{"person": {person}}
+	response, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/access/blocks", query: query})
+	if err != nil {
+		return err
+	}
+	return response.Body.Close()
+}
