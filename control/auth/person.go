@@ -27,7 +27,7 @@ func (k *Keyring) AcceptPersons(mac MAC) { k.personMAC = mac }
 // personEntry returns the entry that matches all secrets of a person that have not expired.
 func (k *Keyring) personEntry(key *access.Key) entry {
 	e := storedEntry(key, key.Hash)
-	e.Person = key.Person
+	e.Person = key.Person()
 	e.hash = hash{stored: key.Hash, matches: func(secret string) bool {
 		return k.isPersonSecret(key, secret) && k.now().Before(endOfSecret(secret))
 	}}

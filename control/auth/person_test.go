@@ -10,7 +10,7 @@ import (
 
 func FuzzPersonSecret(f *testing.F) {
 	mac := func(text []byte) []byte { return new(sha256.Sum256(text))[:] }
-	key, now := &access.Key{ID: "a", Hash: "h", Person: "ann"}, time.Unix(1e9, 0)
+	key, now := &access.Key{ID: "a", Hash: "h"}, time.Unix(1e9, 0)
 	valid := PersonSecret(mac, key, now.Add(time.Second))
 	for _, seed := range []string{valid, "0" + valid, "+" + valid, valid + ".", PersonSecret(mac, key, now), "", "."} {
 		f.Add(seed)

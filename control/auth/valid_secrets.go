@@ -36,7 +36,7 @@ func (k *Keyring) validSecretsOf(key *access.Key) []entry {
 	if !key.Counts() || k.hasExpired(key) {
 		return nil
 	}
-	if key.Person != "" {
+	if key.Person() != "" {
 		return []entry{k.personEntry(key)}
 	}
 	if key.Rule != nil { // only the keys that are derived from a rule have secrets
@@ -119,8 +119,8 @@ func (k *Keyring) expiredOr(a Attempt, refusal error) error {
 		return refusal
 	}
 	key := k.record.Snapshot().Key(a.Key)
-	if key != nil && key.Person != "" && k.isPersonSecret(key, a.Secret) && !k.now().Before(endOfSecret(a.Secret)) {
-		return &ExpiredError{Key: key.ID, At: endOfSecret(a.Secret), OfLogin: true}
+	if end := endOfSecret(a.Secret); key != nil && !k.now().Before(end) && k.isPersonSecret(key, a.Secret) {
+		return &ExpiredError{Key: key.ID, At: end, OfLogin: true}
 	}
 	if key == nil || !key.Counts() || !k.hasExpired(key) {
 		return refusal

@@ -50,7 +50,7 @@ func findKey(keys getter[*access.Key], blocks getter[*access.Block], cluster, id
 		return nil
 	}
 	k := *rule
-	k.ID, k.Name, k.Person = id, person, person
+	k.ID, k.Name = id, person
 	// Credentials, sessions and links are signed together with the Hash. With the cluster in it, those of a copy are of
 	// no use in the original. With the time of the block in it, they do not return when a block is lifted.
 	k.Hash = "person in " + cluster

@@ -103,8 +103,6 @@ type Key struct {
 	Ceilings Ceilings
 	// Rule is set if the key is an access rule, or is derived from one.
 	Rule *Rule
-	// Person is set if the key is derived from an access rule. Such a key is not stored.
-	Person string
 
 	CreatedAt time.Time
 	CreatedBy string    // a key; empty: the cluster itself, when it was created

@@ -72,6 +72,15 @@ func SplitPersonKey(id string) (rule, person string, ok bool) {
 	return rule, person, true
 }
 
+// Person returns whose key this is if it is derived from an access rule, and otherwise "". Such a key is not stored.
+func (k *Key) Person() string {
+	if k.Rule == nil {
+		return ""
+	}
+	_, person, _ := SplitPersonKey(k.ID)
+	return person
+}
+
 // StoredKey returns the id of the rule from which a person's key is derived. It returns any other id unchanged.
 func StoredKey(id string) string {
 	if rule, _, ok := SplitPersonKey(id); ok {

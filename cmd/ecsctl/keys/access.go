@@ -28,10 +28,10 @@ func accessAllow(e *cli.Env) *cobra.Command {
 		Long: "Create or replace an access rule. A token must meet all conditions, and whole values are compared.\n" +
 			"Changing anything but --life ends the credentials and stops the schedules of all who used the old rule.\n" +
 			"The rule is listed among the keys, so `ecsctl keys update NAME` sets its limits and its team's quotas.",
-		Example: "  ecsctl access allow staff --team research --domain example.com \\\n" +
-			"    --issuer https://accounts.google.com --audience 32555940559.apps.googleusercontent.com\n" +
-			"  ecsctl access allow builds --team ci --repository example/app --claim repository_id=123456 \\\n" +
-			"    --issuer https://token.actions.githubusercontent.com --audience https://ecs.example.com"}
+		Example: "  ecsctl access allow staff --team research --domain example.com " +
+			"--issuer https://accounts.google.com --audience 32555940559.apps.googleusercontent.com\n" +
+			"  ecsctl access allow builds --team ci --repository example/app --claim repository_id=123456 " +
+			"--issuer https://token.actions.githubusercontent.com --audience https://ecs.example.com"}
 	var terms api.AccessTerms
 	flags := c.Flags()
 	flags.StringVar(&terms.Issuer, "issuer", "", "`URL` of the issuer of the tokens")

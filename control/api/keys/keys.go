@@ -222,9 +222,9 @@ func (h *Resource) revoke(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	if k.Person != "" {
+	if k.Person() != "" {
 		const text = "this is the key of %q, who has logged in; end their access with `ecsctl access block`"
-		return route.Refusal(api.CodeForbidden, fmt.Sprintf(text, k.Person))
+		return route.Refusal(api.CodeForbidden, fmt.Sprintf(text, k.Person()))
 	}
 	sn, by := h.State.Snapshot(), r.Caller.Key
 	if stop && sn.LogVersion() < state.LogVersionStopKey {

@@ -22,7 +22,7 @@ const (
 // ClaimEmail is the claim with a person's address.
 const ClaimEmail = "email"
 
-// ownedClaims are the claims of public issuers whose values a stranger cannot obtain. For example, anybody can have
+// ownedClaims are the claims of public issuers whose values only their owner can obtain. For example, anybody can have
 // a branch main, or call another repository's reusable workflow.
 var ownedClaims = map[string][]string{
 	Google: {"email", "hd", "sub"},
@@ -32,10 +32,13 @@ var ownedClaims = map[string][]string{
 }
 
 // commonClaims are the claims of other issuers that everybody has, or whose values a user chooses.
-var commonClaims = strings.Fields(`iss aud azp client_id appid exp iat nbf jti nonce auth_time acr amr typ ver scope scp
-	token_use email_verified phone_number_verified name given_name family_name middle_name nickname picture profile
-	website gender birthdate locale zoneinfo ref ref_path ref_type ref_protected environment event_name workflow
-	pipeline_source runner_environment repository_visibility project_visibility`)
+var commonClaims = []string{
+	"iss", "aud", "azp", "client_id", "appid", "exp", "iat", "nbf", "jti", "nonce", "auth_time", "acr", "amr", "typ",
+	"ver", "scope", "scp", "token_use", "email_verified", "phone_number_verified", "name", "given_name",
+	"family_name", "middle_name", "nickname", "picture", "profile", "website", "gender", "birthdate", "locale",
+	"zoneinfo", "ref", "ref_path", "ref_type", "ref_protected", "environment", "event_name", "workflow",
+	"pipeline_source", "runner_environment", "repository_visibility", "project_visibility",
+}
 
 // publicDomains are the best-known domains in which anybody can get an address.
 var publicDomains = strings.Fields(`gmail.com googlemail.com outlook.com hotmail.com live.com msn.com yahoo.com aol.com
@@ -84,7 +87,7 @@ func isLoopback(u *url.URL) bool {
 	return address.IsLoopback() || u.Hostname() == "localhost"
 }
 
-// CheckRule refuses a rule that would admit strangers or could never match. own is as for CheckIssuer.
+// CheckRule refuses a rule that would admit anybody or could never match. own is as for CheckIssuer.
 func CheckRule(r *access.Rule, own string) error {
 	if err := CheckIssuer(r.Issuer, own); err != nil {
 		return err
@@ -94,7 +97,8 @@ func CheckRule(r *access.Rule, own string) error {
 			return fmt.Errorf("anybody can get an address at %s: name the whole address instead", domain)
 		}
 	}
-	if r.Domain != "" && (strings.ContainsAny(r.Domain, "@*/, ") || !strings.Contains(r.Domain[1:], ".") || r.Domain[0] == '.') {
+	labels := strings.Split(r.Domain, ".")
+	if r.Domain != "" && (len(labels) < 2 || slices.Contains(labels, "") || strings.ContainsAny(r.Domain, "@*/, ")) {
 		return errors.New("the domain must be one whole name, such as example.com; each subdomain needs its own rule")
 	}
 	isNarrow := r.Domain != ""
@@ -114,7 +118,7 @@ func CheckRule(r *access.Rule, own string) error {
 	return errors.New("the rule would admit anybody who can get a token from its issuer: add a condition on " + examples)
 }
 
-// narrows reports whether a condition on a claim keeps strangers out.
+// narrows reports whether a condition on a claim admits only some of an issuer's users.
 func narrows(issuer, claim string) bool {
 	if owned := ownedClaims[issuer]; owned != nil {
 		return slices.Contains(owned, claim)

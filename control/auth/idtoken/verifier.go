@@ -1,5 +1,5 @@
 // Package idtoken decides whom an OpenID Connect ID token admits. Verifier checks the token's signature and time,
-// Token.Match compares its claims with an access rule, and CheckRule refuses the rules that would admit strangers.
+// Token.Match compares its claims with an access rule, and CheckRule refuses the rules that would admit anybody.
 //
 // No error of this package contains a token.
 package idtoken
