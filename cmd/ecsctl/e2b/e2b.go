@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/internal/access"
 )
 
 // Command is `ecsctl e2b`.
@@ -37,6 +38,9 @@ func printEnv(e *cli.Env) error {
 	urls, key, secret, roots, err := e.Target.Access()
 	if err != nil {
 		return err
+	}
+	if _, _, isLogin := access.SplitPersonKey(key); isLogin {
+		e.Say("E2B_API_KEY has a short-lived credential, which the SDK does not renew: repeat this command when it expires")
 	}
 	endpoint := strings.TrimRight(urls[0], "/")
 	address, err := url.Parse(endpoint)

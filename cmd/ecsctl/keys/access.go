@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
@@ -48,6 +49,9 @@ func accessAllow(e *cli.Env) *cobra.Command {
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		if terms.Issuer == "" || terms.Audience == "" || terms.Team == "" {
 			return cli.Usagef("--issuer, --audience and --team are required")
+		}
+		if *life == 0 { // the cluster would take it for the default
+			return cli.Usagef("--life must be between 1m and 24h")
 		}
 		// An empty variable in a script must not remove a condition, which would admit more people.
 		if flags.Changed("domain") && terms.Domain == "" {
@@ -185,10 +189,11 @@ func accessBlock(e *cli.Env) *cobra.Command {
 
 // sayAffected tells what a block has stopped and what it has not.
 func sayAffected(e *cli.Env, before *api.Access, person string, isStopped bool) {
-	for _, p := range before.People {
-		if !strings.EqualFold(p.Person, person) {
-			continue
-		}
+	theirs := slices.DeleteFunc(before.People, func(p api.PersonWork) bool { return access.FoldName(p.Person) != person })
+	if len(theirs) == 0 { // logins are not stored, so the cluster cannot tell whether the name is misspelt
+		e.Say("nobody of this name has work or schedules; the audit log has the names of all who have logged in")
+	}
+	for _, p := range theirs {
 		if len(p.Schedules) > 0 {
 			e.Say("these schedules of the team %s stop until a team-mate runs `ecsctl schedules adopt NAME`: %s",
 				cli.Cell(p.Team), cli.Cell(strings.Join(p.Schedules, ", ")))

@@ -86,7 +86,7 @@ func logIn(ctx context.Context, e *cli.Env, o options) error {
 		cli.Cell(got.Person), cli.Cell(got.Team), cli.Cell(got.Role), cli.Cell(got.Rule))
 	afterwards := "commands renew it from " + cli.Cell(from.From)
 	if from.From == tokensource.Stdin {
-		afterwards = "log in again after that"
+		afterwards = "then you must log in again"
 	}
 	e.Say("the current context is %s; its credential lasts until %s, and %s",
 		cli.Cell(name), got.ExpiresAt.Local().Format(time.DateTime+" MST"), afterwards)
@@ -109,6 +109,7 @@ func chooseSource(ctx context.Context, e *cli.Env, o options, endpoint string) (
 	case from != tokensource.Gcloud && o.audience != "":
 		return source, cli.Usagef("--audience works only with gcloud and github; the token from %s already has one", from)
 	case from == tokensource.Stdin:
+		e.Say("reading the token from standard input")
 		source.Stdin = terminal.Reader(ctx, e.Stdin)
 	}
 	return source, nil
@@ -120,7 +121,7 @@ func explain(err error) error {
 	case !isProblem:
 		return err
 	case p.Code == api.CodeForbidden: // the problem's title speaks of a key
-		return errors.New("the login was refused: " + p.Detail)
+		return errors.New("log in: " + p.Detail)
 	case p.Code == api.CodeUnauthorized: // a cluster that lacks the route asks for a key
 		return errors.New("the cluster is too old for `ecsctl login`; use an API key until it is upgraded")
 	}

@@ -92,7 +92,11 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	return route.WriteJSON(w, http.StatusOK, codec.RenderKey(k, h.Now()))
+	answer := codec.RenderKey(k, h.Now())
+	if k.ID == r.Caller.Key && !r.Caller.Until.IsZero() { // only the caller's secret says when a login ends
+		answer.ExpiresAt = r.Caller.Until.UTC()
+	}
+	return route.WriteJSON(w, http.StatusOK, answer)
 }
 
 // expiryAfter returns when a key expires that is to live for a time from now. For a life of 0 it returns zero.

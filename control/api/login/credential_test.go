@@ -33,6 +33,9 @@ func TestAScheduleOutlastsAnExpiredCredential(t *testing.T) {
 func TestACredentialCannotBeProlongedOrMoved(t *testing.T) {
 	w := newWorld(t)
 	c := w.logIn(ann)
+	if own := succeeds[api.Key](w, "GET", "/v2/keys/"+ann, "", as(c)...); !own.ExpiresAt.Equal(c.ExpiresAt) {
+		t.Errorf("got %+v, want the expiry %s", own, c.ExpiresAt)
+	}
 	for _, name := range []string{c.Key, ann} {
 		w.Want(403, "cannot be rotated", "POST", "/v2/keys/"+name+"/rotate", "", as(c)...)
 	}

@@ -32,11 +32,11 @@ func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
 	}
 	k.ID, k.Name, k.CreatedBy = route.RandomHex()[:access.RuleIDLength], r.PathValue("name"), r.Caller.Key
 	if err := access.CheckTeam(k.Name); err != nil {
-		return route.Refusal(api.CodeBadRequest, "the name of a rule "+err.Error())
+		return route.BadParameter("name", err.Error())
 	}
 	r.Details = []slog.Attr{slog.Any("terms", renderRule(&k).AccessTerms)}
 	if err := idtoken.CheckRule(k.Rule, h.ownIssuer()); err != nil {
-		return route.Refusal(api.CodeBadRequest, err.Error())
+		return route.Refusal(api.CodeInvalidTask, err.Error())
 	}
 	if err := h.needLogVersion(r); err != nil {
 		return err

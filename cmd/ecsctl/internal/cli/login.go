@@ -109,7 +109,7 @@ func (r *renewal) renew(ctx context.Context) error {
 func (r *renewal) remedy() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failure != nil {
+	if r.failure != nil && r.saved.Login.From != tokensource.Stdin {
 		return fmt.Sprintf("\n(it could not be renewed: %s)", Printable(r.failure.Error()))
 	}
 	return "\n(the context " + Cell(r.name) + " has a credential from `ecsctl login`: log in again)"
