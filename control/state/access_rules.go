@@ -129,7 +129,7 @@ func (cmd SetBlock) apply(c *change) Outcome {
 	case !found && b.Lifted:
 		return refuse(task.CodeNotFound, "nobody of this name is blocked; `ecsctl access ls` lists the blocks")
 	case !found && !c.makeRoomForBlock():
-		const text = "%d people are blocked, which is the limit: narrow the rules, and lift the blocks that they make needless"
+		const text = "%d people are blocked, which is the limit: narrow the rules, and lift needless blocks"
 		return refuse(task.CodeTooMany, fmt.Sprintf(text, maxBlocks))
 	case !found:
 		b.ChangedAt = c.now

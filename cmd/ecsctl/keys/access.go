@@ -25,7 +25,8 @@ func Access(e *cli.Env) *cobra.Command {
 }
 
 func accessAllow(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "allow NAME", Short: "Create or replace an access rule", Args: cli.ExactlyOne("a rule's name"),
+	c := &cobra.Command{Use: "allow NAME", Args: cli.ExactlyOne("a rule's name"),
+		Short: "Create or replace an access rule",
 		Long: "Create or replace an access rule. A token must meet all conditions, and whole values are compared.\n" +
 			"Changing anything but --life ends the credentials and stops the schedules of all who used the old rule.\n" +
 			"The rule is listed among the keys, so `ecsctl keys update NAME` sets its limits and its team's quotas.",
@@ -212,7 +213,8 @@ func sayAffected(e *cli.Env, before *api.Access, person string, isStopped bool) 
 }
 
 func accessUnblock(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "unblock PERSON", Short: "Let a blocked person log in again", Args: cli.ExactlyOne("a person"),
+	c := &cobra.Command{Use: "unblock PERSON", Args: cli.ExactlyOne("a person"),
+		Short:   "Let a blocked person log in again",
 		Example: "  ecsctl access unblock maria@example.com"}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		if err := client.UnblockPerson(ctx, args[0]); err != nil {

@@ -127,11 +127,13 @@ func TestCIJobsLogInWithoutFlags(t *testing.T) {
 		}
 	}))
 	defer github.Close()
-	l.run("access allow builds --team ci --repository a/b --audience "+l.url+" --issuer "+l.issuer.URL, 0, "repository=a/b")
+	l.run("access allow builds --team ci --repository a/b --audience "+l.url+" --issuer "+l.issuer.URL,
+		0, "repository=a/b")
 	l.run("context rm boss", 0, "")
 	l.env = append(l.env, "ECS_ENDPOINT="+l.url, "GITHUB_ACTIONS=true")
 	l.run("login", 1, "id-token: write")
-	l.env = append(l.env, "ACTIONS_ID_TOKEN_REQUEST_URL="+github.URL+"?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job")
+	l.env = append(l.env, "ACTIONS_ID_TOKEN_REQUEST_URL="+github.URL+"?api-version=2.0",
+		"ACTIONS_ID_TOKEN_REQUEST_TOKEN=job")
 	l.logInTooEarly("login")
 	l.run("tasks ls", 0, "")
 	l.run("context show", 0, "a/b, from github, with the rule builds")

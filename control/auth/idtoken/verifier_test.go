@@ -83,7 +83,8 @@ func TestRedirectsAndEndlessResponsesAreRefused(t *testing.T) {
 		s.Fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintf(w, `%s{"issuer":%q,"jwks_uri":%[2]q,%s`, strings.Repeat(" ", padding), s.URL, keys[1:])
 		})))
-		s.want(keysUsable, s.TokenOf("a", issuer.Claims{"exp": 1 << 33}), want, map[error]int64{nil: 2, ErrUnavailable: 1}[want])
+		requests := map[error]int64{nil: 2, ErrUnavailable: 1}[want]
+		s.want(keysUsable, s.TokenOf("a", issuer.Claims{"exp": 1 << 33}), want, requests)
 	}
 }
 
