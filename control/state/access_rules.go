@@ -101,7 +101,7 @@ func (cmd PutAccessRule) apply(c *change) Outcome {
 		return c.createKey(k, false)
 	}
 	old := *rules[i]
-	if old.Team == k.Team && old.Role == k.Role && old.Rule.AdmitsSame(k.Rule) {
+	if old.GrantsSame(&k) {
 		old.Rule = k.Rule
 		c.access.putKey(&old)
 		return Outcome{}

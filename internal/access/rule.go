@@ -28,10 +28,12 @@ type Rule struct {
 	Life        time.Duration // of a credential
 }
 
-// AdmitsSame reports whether two rules admit the same tokens under the same names.
-func (r *Rule) AdmitsSame(other *Rule) bool {
-	return r.Issuer == other.Issuer && r.Audience == other.Audience && r.Domain == other.Domain &&
-		maps.Equal(r.Claims, other.Claims) && r.PersonClaim == other.PersonClaim
+// GrantsSame reports whether the keys of two rules admit the same tokens, with the same names, team and role.
+func (k *Key) GrantsSame(other *Key) bool {
+	a, b := k.Rule, other.Rule
+	sameTokens := a.Issuer == b.Issuer && a.Audience == b.Audience && a.Domain == b.Domain
+	sameTokens = sameTokens && maps.Equal(a.Claims, b.Claims)
+	return sameTokens && a.PersonClaim == b.PersonClaim && k.Team == other.Team && k.Role == other.Role
 }
 
 // Block keeps one person out under all rules. The record stays when the block is lifted, because the person's earlier

@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -36,8 +38,8 @@ type AccessTerms struct {
 	Domain   string `json:"domain,omitempty"` // of the verified address
 	// Claims has the value that each claim must be, or contain if it is a list. The claim email must also be verified.
 	Claims map[string]string `json:"claims,omitempty"`
-	// PersonClaim is the claim that names the person. By default it is email, repository, project_path or sub,
-	// depending on the conditions.
+	// PersonClaim is the claim that names the person. By default it is email. If the conditions name a
+	// repository, a project_path or a sub instead of an address, it is that claim.
 	PersonClaim string   `json:"person_claim,omitempty"`
 	Team        string   `json:"team"`
 	Role        string   `json:"role"`
@@ -50,6 +52,8 @@ type AccessRule struct {
 	// Key is the id under which the rule is listed among the keys. Use it to set limits, and to revoke the rule.
 	Key string `json:"key"`
 	AccessTerms
+	// ExpiresAt is the expiry of that key, after which nobody can log in under the rule. Zero means never.
+	ExpiresAt time.Time `json:"expires_at,omitzero"`
 	// Replaced is the key of the rule that the request has revoked. It is only in the answer of SetAccessRule.
 	Replaced string `json:"replaced,omitempty"`
 }
@@ -86,9 +90,25 @@ type BlockRequest struct {
 	Stop   bool   `json:"stop,omitempty"` // also cancel the person's tasks and batches, and drop their webhooks
 }
 
-// LogIn trades an ID token for a credential. The client needs no key for this call.
+const credentialPath = "/v2/login"
+
+// LogIn trades an ID token for a credential. The client needs no key for this call, and follows no redirect.
 func (c *Client) LogIn(ctx context.Context, r CredentialRequest) (*Credential, error) {
-	return fetch[Credential](ctx, c, call{method: http.MethodPost, path: "/v2/login", from: r})
+	return fetch[Credential](ctx, c, call{method: http.MethodPost, path: credentialPath, from: r})
+}
+
+// checkRedirect is the default policy of net/http, except for logins. That package keeps a key from other hosts, but
+// would send them the body with the token.
+func checkRedirect(next *http.Request, via []*http.Request) error {
+	const maxRedirects = 10
+	switch {
+	case strings.HasSuffix(via[0].URL.Path, credentialPath):
+		return &Problem{Status: next.Response.StatusCode, Title: next.Response.Status,
+			Detail: "a login follows no redirect; use the cluster's own address as the endpoint"}
+	case len(via) >= maxRedirects:
+		return fmt.Errorf("stopped after %d redirects", maxRedirects)
+	}
+	return nil
 }
 
 // Access returns the access rules, the people who have work in the cluster, and the blocks.
@@ -97,10 +117,14 @@ func (c *Client) Access(ctx context.Context) (*Access, error) {
 }
 
 // SetAccessRule creates or replaces an access rule. Any change other than of Life revokes the old rule, which ends the
-// credentials and stops the schedules of all who have logged in under it. To remove a rule, pass its Key to RevokeKey.
-func (c *Client) SetAccessRule(ctx context.Context, name string, terms AccessTerms) (*AccessRule, error) {
-	path := "/v2/access/rules/" + url.PathEscape(name)
-	return fetch[AccessRule](ctx, c, call{method: http.MethodPut, path: path, from: terms})
+// credentials and stops the schedules of all who have logged in under it. If there are such schedules, the change is
+// refused unless replace is true. To remove a rule, pass its Key to RevokeKey.
+func (c *Client) SetAccessRule(ctx context.Context, name string, terms AccessTerms, replace bool) (*AccessRule, error) {
+	put := call{method: http.MethodPut, path: "/v2/access/rules/" + url.PathEscape(name), from: terms}
+	if replace {
+		put.query = url.Values{"replace": {"true"}}
+	}
+	return fetch[AccessRule](ctx, c, put)
 }
 
 // BlockPerson ends a person's credentials and stops their schedules, under all rules, and refuses their logins.

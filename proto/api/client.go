@@ -82,7 +82,8 @@ func WithCredentials(get func(context.Context) (key, secret string)) Option {
 // New returns a client of the control nodes at endpoints, such as
 // "http://127.0.0.1:8448". It opens no connection.
 func New(endpoints []string, key, secret string, options ...Option) (*Client, error) {
-	c := &Client{key: key, secret: secret, timeout: 20 * time.Second, http: &http.Client{Transport: transport()}}
+	c := &Client{key: key, secret: secret, timeout: 20 * time.Second,
+		http: &http.Client{Transport: transport(), CheckRedirect: checkRedirect}}
 	for i, e := range endpoints {
 		if u, err := url.Parse(e); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			// The text is not quoted, because it may contain a password.

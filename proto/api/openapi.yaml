@@ -3084,6 +3084,8 @@ paths:
       description: |
         A change of anything but `life` revokes the old rule, which ends the credentials and stops the schedules of all
         who used it. To remove a rule, revoke its `key`. Requires the role `admin`.
+      parameters:
+        - {name: replace, in: query, description: 'Confirms a change that stops schedules, which is otherwise refused with 400.', schema: {type: boolean}}
       requestBody:
         required: true
         content:
@@ -5770,6 +5772,7 @@ components:
         team: {type: string, description: 'The team that the people join'}
         role: {$ref: '#/components/schemas/Role'}
         life: {type: string, description: 'How long a credential lasts, from `1m` to `24h`. The default is `1h`.'}
+        expires_at: {type: string, format: date-time, description: 'When the rule''s key expires'}
         replaced: {type: string, description: 'The key of the rule that this request has revoked'}
     Access:
       type: object

@@ -45,8 +45,9 @@ func accessAllow(e *cli.Env) *cobra.Command {
 	flags.String("repository", "", "`OWNER/NAME` of a repository on GitHub")
 	claims := flags.StringArray("claim", nil, "`NAME=VALUE` that a claim must be, or contain if it is a list; repeatable")
 	flags.StringVar(&terms.PersonClaim, "person-claim", "", "`CLAIM` that names the person in the audit log and in "+
-		"blocks (default: email, repository, project_path or sub, depending on the conditions)")
+		"blocks (default: email, or the repository, project_path or sub of the conditions)")
 	life := cli.DurationVar(flags, new(time.Duration), "life", time.Hour, "`DURATION` of a credential, from 1m to 24h")
+	replace := flags.Bool("replace", false, "change an existing rule although that stops schedules")
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		if terms.Issuer == "" || terms.Audience == "" || terms.Team == "" {
 			return cli.Usagef("--issuer, --audience and --team are required")
@@ -68,7 +69,7 @@ func accessAllow(e *cli.Env) *cobra.Command {
 		return err
 	}
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.AccessRule, error) {
-		rule, err := client.SetAccessRule(ctx, args[0], terms)
+		rule, err := client.SetAccessRule(ctx, args[0], terms, *replace)
 		if err != nil {
 			return nil, fmt.Errorf("store the rule %s: %w", args[0], cli.WithListHint(err, listsAccess))
 		}
@@ -98,7 +99,7 @@ func parseClaims(conditions []string) (map[string]string, error) {
 }
 
 func ruleTable(rules ...api.AccessRule) *cli.Table {
-	t := cli.NewTable("RULE", "TEAM", "ROLE", "LIFE", "CONDITIONS", "PERSON", "ISSUER", "AUDIENCE")
+	t := cli.NewTable("RULE", "TEAM", "ROLE", "LIFE", "EXPIRES", "CONDITIONS", "PERSON", "ISSUER", "AUDIENCE")
 	for _, r := range rules {
 		var conditions []string
 		if r.Domain != "" {
@@ -107,7 +108,12 @@ func ruleTable(rules ...api.AccessRule) *cli.Table {
 		for _, name := range slices.Sorted(maps.Keys(r.Claims)) {
 			conditions = append(conditions, name+"="+r.Claims[name])
 		}
-		t.Add(r.Name, r.Team, r.Role, r.Life.String(), strings.Join(conditions, ", "), r.PersonClaim, r.Issuer, r.Audience)
+		expires := "-"
+		if !r.ExpiresAt.IsZero() {
+			expires = r.ExpiresAt.UTC().Format(time.DateOnly)
+		}
+		t.Add(r.Name, r.Team, r.Role, r.Life.String(), expires, strings.Join(conditions, ", "),
+			r.PersonClaim, r.Issuer, r.Audience)
 	}
 	return t
 }
@@ -151,7 +157,8 @@ func listAccess(ctx context.Context, client *api.Client) (*api.Access, error) {
 }
 
 func accessRemove(e *cli.Env) *cobra.Command {
-	c := revokeCommand(e, func(ctx context.Context, client *api.Client, name string) (*api.Key, error) {
+	var c *cobra.Command
+	c = revokeCommand(e, func(ctx context.Context, client *api.Client, name string) (*api.Key, error) {
 		all, err := listAccess(ctx, client)
 		if err != nil {
 			return nil, err
@@ -159,6 +166,13 @@ func accessRemove(e *cli.Env) *cobra.Command {
 		i := slices.IndexFunc(all.Rules, func(r api.AccessRule) bool { return r.Name == name })
 		if i < 0 {
 			return nil, cli.UnknownName(fmt.Errorf("there is no access rule %q", name), listsAccess)
+		}
+		stop, _ := c.Flags().GetBool("stop") // revokeCommand has declared both flags.
+		dryRun, _ := c.Flags().GetBool("dry-run")
+		if stop && !dryRun {
+			if err := stopEarlierVersions(ctx, e, client, all, all.Rules[i]); err != nil {
+				return nil, err
+			}
 		}
 		return client.Key(ctx, all.Rules[i].Key)
 	})
@@ -168,59 +182,21 @@ func accessRemove(e *cli.Env) *cobra.Command {
 	return c
 }
 
-func accessBlock(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "block PERSON", Args: cli.ExactlyOne("a person"),
-		Short:   "End a person's credentials, stop their schedules, and refuse their logins under all rules",
-		Example: "  ecsctl access block maria@example.com"}
-	stop := c.Flags().Bool("stop", false, "also kill the person's tasks and batches, and drop their webhooks")
-	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		before, err := listAccess(ctx, client) // an admin who blocks themselves could not ask afterwards
+// stopEarlierVersions stops the work that people have submitted before a rule was changed, and so got another key.
+func stopEarlierVersions(ctx context.Context, e *cli.Env, client *api.Client, all *api.Access, r api.AccessRule) error {
+	done := map[string]bool{r.Key: true}
+	for _, p := range all.People {
+		key := access.StoredKey(p.Key)
+		if p.Rule != r.Name || done[key] {
+			continue
+		}
+		done[key] = true
+		k, err := client.RevokeKeyAndStop(ctx, key)
 		if err != nil {
-			return err
+			return fmt.Errorf("stop the work under an earlier version of the rule: %w", err)
 		}
-		block, err := client.BlockPerson(ctx, api.BlockRequest{Person: args[0], Stop: *stop})
-		if err != nil {
-			return fmt.Errorf("block %s: %w", args[0], err)
-		}
-		fmt.Fprintf(e.Stdout, "%s is blocked\n", cli.Cell(block.Person))
-		sayAffected(e, before, block.Person, *stop)
-		return nil
-	})
-}
-
-// sayAffected tells what a block has stopped and what it has not.
-func sayAffected(e *cli.Env, before *api.Access, person string, isStopped bool) {
-	theirs := slices.DeleteFunc(before.People, func(p api.PersonWork) bool { return access.FoldName(p.Person) != person })
-	if len(theirs) == 0 { // logins are not stored, so the cluster cannot tell whether the name is misspelt
-		e.Say("nobody of this name has work or schedules; the audit log has the names of all who have logged in")
+		e.Say("stopped the work under an earlier version of the rule (tasks: %d, batches: %d)",
+			k.Stopped.Tasks, k.Stopped.Batches)
 	}
-	for _, p := range theirs {
-		if len(p.Schedules) > 0 {
-			e.Say("these schedules of the team %s stop until a team-mate runs `ecsctl schedules adopt NAME`: %s",
-				cli.Cell(p.Team), cli.Cell(strings.Join(p.Schedules, ", ")))
-		}
-		if p.Tasks+p.Batches > 0 && !isStopped {
-			e.Say("their work in the team %s continues (tasks: %d, batches: %d); to end it, repeat this with --stop",
-				cli.Cell(p.Team), p.Tasks, p.Batches)
-		}
-	}
-	for _, r := range before.Rules {
-		if strings.Contains(person, "@") && r.PersonClaim == "sub" {
-			e.Say("the rule %s names people by their subject; if this person has used it, block that too, which the "+
-				"audit log has beside the address", cli.Cell(r.Name))
-		}
-	}
-}
-
-func accessUnblock(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "unblock PERSON", Args: cli.ExactlyOne("a person"),
-		Short:   "Let a blocked person log in again",
-		Example: "  ecsctl access unblock maria@example.com"}
-	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		if err := client.UnblockPerson(ctx, args[0]); err != nil {
-			return fmt.Errorf("unblock %s: %w", args[0], err)
-		}
-		_, err := fmt.Fprintf(e.Stdout, "%s may log in again, and their schedules continue\n", cli.Cell(args[0]))
-		return err
-	})
+	return nil
 }

@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"ecs/cmd/ecsctl/contexts"
+	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/cli/clitest"
 	"ecs/cmd/ecsctl/keys"
+	"ecs/cmd/ecsctl/run"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/access"
 	"ecs/test/fake/apitest"
@@ -24,7 +26,7 @@ import (
 
 const ann = "ann@example.com"
 
-var invoke = clitest.Commands(Command, keys.Access, keys.Command, contexts.Command, tasks.Command)
+var invoke = clitest.Commands(Command, keys.Access, keys.Command, contexts.Command, tasks.Command, run.Command)
 
 // laptop has a cluster with the rule staff, and a context boss with an admin key.
 type laptop struct {
@@ -156,4 +158,61 @@ func TestMistakesAreExplained(t *testing.T) {
 	l.run("login --from env:MISSING", 1, "is empty")
 	l.run("login --from file:"+l.write("key", "a:b"), 1, "not an ID token")
 	l.run("login --from file:"+l.write("token", l.issuer.TokenOf("eve@evil.org")), 1, "no access rule matches")
+}
+
+func TestABlockListsTheKeysThatAnAdminHasMade(t *testing.T) {
+	l := newLaptop(t)
+	const allow = "access allow admins --team ops --role admin --email dan@ops.example --audience ecs --issuer "
+	l.run(allow+l.issuer.URL, 0, "")
+	l.stdin = l.issuer.TokenOf("dan@ops.example")
+	l.run("login --from stdin", 0, "logged in")
+	l.run("keys create --name spare --role admin", 0, "")
+	l.run("--context boss access block --stop dan@ops.example", 0, "spare")
+}
+
+func TestATokenFileMayBeginWithAByteOrderMark(t *testing.T) {
+	l := newLaptop(t)
+	l.run("login --from file:"+l.write("token", "\ufeff"+l.issuer.TokenOf(ann)+"\r\n"), 0, "logged in")
+}
+
+func TestATokenFollowsNoRedirect(t *testing.T) {
+	l := newLaptop(t)
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		t.Errorf("another server got a body of %d bytes", r.ContentLength)
+		w.WriteHeader(http.StatusBadRequest)
+	}))
+	defer other.Close()
+	front := httptest.NewServer(http.RedirectHandler(other.URL, http.StatusTemporaryRedirect))
+	defer front.Close()
+	l.stdin = l.issuer.TokenOf(ann)
+	l.run("login --from stdin --endpoint "+front.URL, 1, "follows no redirect")
+	l.run("login --from stdin --endpoint ecs.invalid", 2, "not sent over plain HTTP")
+}
+
+func TestAFailedRenewalIsNotRepeatedByEachCommand(t *testing.T) {
+	l := newLaptop(t)
+	l.write("gcloud", "#!/bin/sh\necho "+l.issuer.TokenOf(ann))
+	l.run("login", 0, "logged in")
+	vars := func(name string) (string, bool) { return l.dir, name == "XDG_CONFIG_HOME" }
+	err := cli.ChangeContexts(vars, func(f *cli.Contexts) error {
+		f.Contexts[f.Current].Login.RenewAt = time.Now().Add(-time.Second)
+		return nil
+	})
+	calls := l.write("calls", "")
+	l.write("gcloud", "#!/bin/sh\necho call >>"+calls+"; exit 1")
+	l.run("tasks ls", 0, "")
+	l.run("tasks ls", 0, "")
+	if got, _ := os.ReadFile(calls); string(got) != "call\n" || err != nil {
+		t.Errorf("got %q and %v, want one call of gcloud", got, err)
+	}
+}
+
+func TestStoppingARuleIncludesItsEarlierVersions(t *testing.T) {
+	l := newLaptop(t)
+	l.stdin = l.issuer.TokenOf(ann)
+	l.run("login --from stdin", 0, "logged in")
+	l.run("run --detach --exec=false busybox:1 true", 0, "")
+	l.run("--context boss access allow staff --team other --domain example.com --audience ecs --issuer "+l.issuer.URL,
+		0, "the old rule is revoked")
+	l.run("--context boss access rm --stop staff", 0, "earlier version of the rule (tasks: 1")
 }

@@ -64,7 +64,7 @@ func TestRemovingAccessEndsEverythingAtOnce(t *testing.T) {
 	for name, remove := range map[string]func(*world){
 		"block":  func(w *world) { w.block("ANN@example.com") },
 		"revoke": func(w *world) { w.Want(200, "nightly", "DELETE", "/v2/keys/"+w.staff.Key, "", boss...) },
-		"change": func(w *world) { w.allow("staff", w.issuer.Rule(`"claims":{"email":"`+bob+`"}`)) },
+		"change": func(w *world) { w.allow("staff?replace=true", w.issuer.Rule(`"claims":{"email":"`+bob+`"}`)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -227,4 +227,38 @@ func TestRulesAndBlocksWaitForTheUpgrade(t *testing.T) {
 	rule := `{"issuer":"https://id.test","audience":"a","domain":"a.test","team":"a","role":"run"}`
 	w.Problem(w.Do("PUT", "/v2/access/rules/a", rule), http.StatusConflict, api.CodeUpgrade)
 	w.Problem(w.Do("POST", "/v2/access/blocks", `{"person":"a"}`), http.StatusConflict, api.CodeUpgrade)
+}
+
+func TestBlockingAnAddressStopsAPersonWhomAGroupAdmits(t *testing.T) {
+	w := newWorld(t)
+	w.allow("group", w.issuer.Rule(`"claims":{"groups":"ml"}`))
+	const cat = "cat@partner.example"
+	c := w.logIn(cat, issuer.Claims{"groups": []string{"ml"}})
+	w.schedule("nightly", c)
+	w.block(cat)
+	if w.whyStopped("nightly") == "" {
+		t.Error("the schedule goes on")
+	}
+	w.Want(401, "", "GET", "/v2/tasks", "", as(c)...)
+}
+
+func TestAClaimThatUsersChooseCannotNameThem(t *testing.T) {
+	w := newWorld(t)
+	rule := w.issuer.Rule(ofDomain + `,"person_claim":"name"`)
+	if a := w.Do("PUT", "/v2/access/rules/named", rule, boss...); a.Status < 400 {
+		t.Errorf("got %d, but namesakes would share a key, and a new name would escape a block", a.Status)
+	}
+}
+
+func TestAChangeThatStopsSchedulesNeedsConfirmation(t *testing.T) {
+	w := newWorld(t)
+	w.allow("group", w.issuer.Rule(`"claims":{"groups":"ml"}`))
+	w.schedule("nightly", w.logIn("cat@partner.example", issuer.Claims{"groups": "ml"}))
+	w.allow("group", w.issuer.Rule(`"claims":{"groups":"ml"},"life":"2h"`))
+	typo := w.issuer.Rule(`"claims":{"groups":"lm"}`)
+	w.Want(400, "--replace", "PUT", "/v2/access/rules/group", typo, boss...)
+	if why := w.whyStopped("nightly"); why != "" {
+		t.Errorf("the schedule has stopped: %s", why)
+	}
+	w.Want(200, "replaced", "PUT", "/v2/access/rules/group?replace=true", typo, boss...)
 }

@@ -119,7 +119,7 @@ func renderRule(k *access.Key) api.AccessRule {
 	r := k.Rule
 	terms := api.AccessTerms{Issuer: r.Issuer, Audience: r.Audience, Domain: r.Domain, Claims: r.Claims,
 		PersonClaim: r.PersonClaim, Team: k.Team, Role: string(k.Role), Life: api.Duration(r.Life)}
-	return api.AccessRule{Name: k.Name, Key: k.ID, AccessTerms: terms}
+	return api.AccessRule{Name: k.Name, Key: k.ID, AccessTerms: terms, ExpiresAt: k.ExpiresAt.UTC()}
 }
 
 func renderBlock(b *access.Block) api.PersonBlock {

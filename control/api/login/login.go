@@ -41,7 +41,8 @@ func (h *Resource) Routes() []route.Route {
 	return []route.Route{
 		{Method: "POST", Path: "/v2/login", Role: route.Anybody, Handle: h.logIn, Body: withToken},
 		{Method: "GET", Path: "/v2/access", Role: access.Admin, Handle: h.list},
-		{Method: "PUT", Path: "/v2/access/rules/:name", Role: access.Admin, Handle: h.setRule, Body: small},
+		{Method: "PUT", Path: "/v2/access/rules/:name", Role: access.Admin, Handle: h.setRule, Body: small,
+			Query: "replace"},
 		{Method: "POST", Path: "/v2/access/blocks", Role: access.Admin, Handle: h.block, Body: small},
 		{Method: "DELETE", Path: "/v2/access/blocks", Role: access.Admin, Handle: h.unblock, Query: "person"},
 	}
@@ -96,6 +97,8 @@ func (h *Resource) trade(r *route.Request, asked api.CredentialRequest) (*api.Cr
 	r.Details = []slog.Attr{slog.String("issuer", token.Issuer), slog.String("subject", shorten(token.Subject()))}
 	if address := token.Address(); address != "" {
 		r.Details = append(r.Details, slog.String("email", shorten(address)))
+	} else if claimed := token.ClaimedAddress(); claimed != "" {
+		r.Details = append(r.Details, slog.String("unverified_email", shorten(claimed)))
 	}
 	sn := h.State.Snapshot()
 	matches, err := matchRules(sn, token, h.Now())
@@ -148,7 +151,7 @@ func matchRules(sn *state.Snapshot, token *idtoken.Token, now time.Time) ([]matc
 	for k := range sn.AccessRules() {
 		person, err := token.Match(k.Rule)
 		if err == nil && k.ExpiredAt(now) {
-			err = fmt.Errorf("its access rule %s has expired", k.Name)
+			err = fmt.Errorf("its access rule %s has expired, which `ecsctl keys update %[1]s --expires` changes", k.Name)
 		}
 		if err == nil {
 			matches = append(matches, match{k, person})
@@ -172,7 +175,7 @@ func matchRules(sn *state.Snapshot, token *idtoken.Token, now time.Time) ([]matc
 
 // isBlocked looks at all names of a token's holder, so that a rule with another name for them offers no way in.
 func isBlocked(sn *state.Snapshot, token *idtoken.Token, matches []match) bool {
-	names := []string{token.Subject(), token.Address()}
+	names := []string{token.Subject(), token.ClaimedAddress()}
 	for _, m := range matches {
 		names = append(names, m.person)
 	}

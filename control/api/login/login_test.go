@@ -92,7 +92,7 @@ func TestSeveralMatchingRulesNeedAChoice(t *testing.T) {
 	token := w.issuer.TokenOf(ann, issuer.Claims{"groups": []string{"all", "ops"}})
 	w.refuses(token, "ops (team research, role operate), staff (team research, role run)")
 	got := succeeds[api.Credential](w, "POST", "/v2/login", loginBody(token, "ops"))
-	if got.Role != "operate" || got.Person != "id of "+ann {
+	if got.Role != "operate" || got.Person != ann {
 		t.Errorf("got %+v", got)
 	}
 	w.Want(200, "", "GET", "/v2/nodes", "", as(got)...)

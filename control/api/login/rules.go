@@ -3,6 +3,7 @@ package login
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -42,6 +43,9 @@ func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	old := ruleNamed(h.State.Snapshot(), k.Name)
+	if err := h.protectSchedules(r, old, &k); err != nil {
+		return err
+	}
 	if err := h.changeEvenOwnAccess(r, state.PutAccessRule{Key: k}, "store the access rule "+k.Name); err != nil {
 		return err
 	}
@@ -59,6 +63,27 @@ func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
 			"to which a person sends one can log in as that person for up to an hour")
 	}
 	return route.WriteJSON(w, http.StatusOK, answer)
+}
+
+// protectSchedules refuses a change of a rule that would stop schedules, unless the caller has confirmed it. Changing
+// the rule back would not restart them. old may be nil.
+func (h *Resource) protectSchedules(r *route.Request, old, changed *access.Key) error {
+	confirmed, err := r.Bool("replace")
+	if err != nil || confirmed || old == nil || old.GrantsSame(changed) {
+		return err
+	}
+	count := 0
+	for s := range h.State.Snapshot().Schedules().All() {
+		if access.Covers(old.ID, s.Input.Template.Submitter()) {
+			count++
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	const text = "the rule exists with other terms, and changing it would stop its people's schedules (%d) until they " +
+		"adopt them; to admit more people, add a rule with another name, and to change this one, add --replace"
+	return route.Refusal(api.CodeInvalidTask, fmt.Sprintf(text, count))
 }
 
 func ruleNamed(sn *state.Snapshot, name string) *access.Key {

@@ -147,7 +147,11 @@ func fetchKeys(ctx context.Context, client *http.Client, issuer string) ([]jose.
 	if err := json.NewDecoder(response.Body).Decode(&document); err != nil {
 		return nil, fmt.Errorf("read %s: %w", config.KeysURL, err)
 	}
-	return signingKeys(document.Keys), nil
+	keys := signingKeys(document.Keys)
+	if len(keys) == 0 { // The keys of the last fetch then stay in use, as in any other outage.
+		return nil, fmt.Errorf("%s has no usable key", config.KeysURL)
+	}
+	return keys, nil
 }
 
 // signingKeys returns the public keys for signatures. It skips keys of unknown kinds, so that the others keep working.

@@ -38,6 +38,7 @@ var commonClaims = []string{
 	"family_name", "middle_name", "nickname", "picture", "profile", "website", "gender", "birthdate", "locale",
 	"zoneinfo", "ref", "ref_path", "ref_type", "ref_protected", "environment", "event_name", "workflow",
 	"pipeline_source", "runner_environment", "repository_visibility", "project_visibility",
+	"build_branch", "build_tag", "pipeline_slug", "step_key",
 }
 
 // publicDomains are the best-known domains in which anybody can get an address.
@@ -97,6 +98,9 @@ func CheckRule(r *access.Rule, own string) error {
 			return fmt.Errorf("anybody can get an address at %s: name the whole address instead", domain)
 		}
 	}
+	if slices.Contains(commonClaims, r.PersonClaim) {
+		return fmt.Errorf("the claim %s cannot name a person, because people share it or can change it", r.PersonClaim)
+	}
 	labels := strings.Split(r.Domain, ".")
 	if r.Domain != "" && (len(labels) < 2 || slices.Contains(labels, "") || strings.ContainsAny(r.Domain, "@*/, ")) {
 		return errors.New("the domain must be one whole name, such as example.com; each subdomain needs its own rule")
@@ -126,8 +130,9 @@ func narrows(issuer, claim string) bool {
 	return !slices.Contains(commonClaims, claim)
 }
 
-// DefaultPersonClaim returns the claim that names a person if a rule chooses none. All jobs of a repository count as
-// one person, because GitHub's subject has the branch, and a new branch should not get new limits.
+// DefaultPersonClaim returns the claim that names a person if a rule chooses none. That is the address wherever it can
+// be, because an admin blocks somebody by that. All jobs of a repository count as one person, because GitHub's subject
+// has the branch, and a new branch should not get new limits.
 func DefaultPersonClaim(r *access.Rule) string {
 	switch {
 	case r.Domain != "" || r.Claims[ClaimEmail] != "" || r.Claims["hd"] != "":
@@ -136,6 +141,8 @@ func DefaultPersonClaim(r *access.Rule) string {
 		return "repository"
 	case r.Issuer == GitLab || r.Claims["project_path"] != "":
 		return "project_path"
+	case r.Claims["sub"] != "":
+		return "sub"
 	}
-	return "sub"
+	return ClaimEmail
 }

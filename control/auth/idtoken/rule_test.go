@@ -71,9 +71,12 @@ func TestClaimsAreComparedAsWholeValues(t *testing.T) {
 		{GitHub, "", claims{"repository": "a/b"}, `"repository":"a/b2"`, "", ErrClaims},
 		{GitHub, "", claims{"repository": "a/b"}, `"Repository":"a/b"`, "", ErrClaims},
 		{GitHub, "", claims{"repository": "a/b", "repository_id": "1"}, `"repository":"a/b"`, "", ErrClaims},
-		{"x", "", claims{"id": "9007199254740993"}, `"id":9007199254740993`, "s", nil},
+		{"x", "", claims{"id": "9007199254740993"}, kim + `,"id":9007199254740993`, "kim@example.com", nil},
 		{"x", "", claims{"id": "9007199254740992"}, `"id":9007199254740993`, "", ErrClaims},
-		{"x", "", claims{"groups": "ops"}, `"groups":["a","ops"]`, "s", nil},
+		{"x", "", claims{"groups": "ops"}, kim + `,"groups":["a","ops"]`, "kim@example.com", nil},
+		{"x", "", claims{"realm.roles": "ops"}, kim + `,"realm":{"roles":["ops"]}`, "kim@example.com", nil},
+		{"x", "", claims{"realm.roles": "ops"}, kim + `,"realm":["ops"]`, "", ErrClaims},
+		{"x", "", claims{"sub": "s"}, `"a":1`, "s", nil},
 		{"x", "", claims{"groups": "ops"}, `"groups":["devops","a ops",["ops"],{"ops":1}]`, "", ErrClaims},
 	} {
 		rule := &access.Rule{Issuer: c.issuer, Audience: "a", Domain: c.domain, Claims: c.claims}

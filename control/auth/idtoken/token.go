@@ -16,7 +16,7 @@ import (
 // Errors of Token.Match. They say nothing about a rule's values, because anybody can get a token from a public issuer.
 var (
 	ErrAudience   = errors.New("no access rule accepts its audience")
-	ErrUnverified = errors.New("its issuer has not verified its address")
+	ErrUnverified = errors.New("its issuer has not verified its address in the claim email_verified")
 	ErrClaims     = errors.New("no access rule matches its claims")
 )
 
@@ -50,8 +50,11 @@ func (t *Token) Address() string {
 	if textOf(t.claims["email_verified"]) != "true" {
 		return ""
 	}
-	return access.FoldName(textOf(t.claims[ClaimEmail]))
+	return t.ClaimedAddress()
 }
+
+// ClaimedAddress is like Address, but the token's holder may have made the result up.
+func (t *Token) ClaimedAddress() string { return access.FoldName(textOf(t.claims[ClaimEmail])) }
 
 // Match returns the name of the person whom a rule admits with this token.
 func (t *Token) Match(r *access.Rule) (person string, err error) {
@@ -72,17 +75,27 @@ func (t *Token) Match(r *access.Rule) (person string, err error) {
 	}
 	person = textOf(t.claim(r.PersonClaim))
 	if err := CheckPerson(person); err != nil {
-		return "", fmt.Errorf("its claim %s cannot name a person, because it %w", r.PersonClaim, err)
+		const text = "its claim %s, which the rule's --person-claim names, %w"
+		return "", fmt.Errorf(text, r.PersonClaim, err)
 	}
 	return person, nil
 }
 
-// claim returns the value of a claim. An address counts only if it is verified.
+// claim returns the value of a claim. An address counts only if it is verified. Unless the token has a claim with the
+// whole name, a dot leads into an object, as in Keycloak's realm_access.roles.
 func (t *Token) claim(name string) any {
 	if name == ClaimEmail {
 		return t.Address()
 	}
-	return t.claims[name]
+	if value, found := t.claims[name]; found {
+		return value
+	}
+	var value any = t.claims
+	for part := range strings.SplitSeq(name, ".") {
+		object, _ := value.(map[string]any)
+		value = object[part]
+	}
+	return value
 }
 
 // has reports whether a claim is a value, or a list that contains it.

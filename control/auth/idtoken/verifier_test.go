@@ -146,3 +146,18 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestAResponseWithoutKeysCountsAsAnOutage(t *testing.T) {
+	s := newScene(t)
+	token := s.TokenOf("a")
+	s.want(0, token, nil, 2)
+	broken := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/keys" {
+			fmt.Fprint(w, `{"error":"maintenance"}`)
+			return
+		}
+		fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":"http://%s/keys"}`, s.URL, r.Host)
+	})
+	s.Fault.Store(&broken)
+	s.want(keysFresh, token, nil, 2)
+}

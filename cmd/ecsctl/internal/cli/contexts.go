@@ -96,6 +96,11 @@ func ChangeContexts(vars Vars, change func(*Contexts) error) error {
 	if path == "" {
 		return errors.New("contexts need a directory for settings: set HOME or XDG_CONFIG_HOME, or APPDATA on Windows")
 	}
+	unlock, err := lockFile(path) // Any command may renew its credential at any time.
+	if err != nil {
+		return fmt.Errorf("change the contexts: %w", err)
+	}
+	defer unlock()
 	f, err := ReadContexts(vars)
 	if err == nil {
 		err = change(f)
@@ -107,13 +112,9 @@ func ChangeContexts(vars Vars, change func(*Contexts) error) error {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove the last context: %w", err)
 		}
-		_ = os.Remove(filepath.Dir(path)) // fails if there is something else in it
 		return nil
 	}
 	data, err := yaml.Marshal(f)
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
-	}
 	if err == nil {
 		err = atomicfile.Write(path, data, 0o600)
 	}

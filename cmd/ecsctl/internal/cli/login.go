@@ -3,7 +3,10 @@ package cli
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"net/netip"
+	"net/url"
 	"sync"
 	"time"
 
@@ -20,24 +23,34 @@ const (
 
 // Login says how `ecsctl login` got the key of a context, so that other commands can renew it. It has no token.
 type Login struct {
-	From     string    `yaml:"from"`
-	Audience string    `yaml:"audience,omitempty"`
-	Rule     string    `yaml:"rule"`
-	Person   string    `yaml:"person"`
-	RenewAt  time.Time `yaml:"renew_at"`
+	From      string    `yaml:"from"`
+	Audience  string    `yaml:"audience,omitempty"`
+	Rule      string    `yaml:"rule"`
+	Person    string    `yaml:"person"`
+	RenewAt   time.Time `yaml:"renew_at"`
+	ExpiresAt time.Time `yaml:"expires_at"`
 }
 
 // WithCredential returns the context with a new credential, which is to be renewed after half of its life.
 func (c Context) WithCredential(from tokensource.Source, got *api.Credential) Context {
-	renewAt := time.Now().Add(time.Until(got.ExpiresAt) / 2).UTC().Truncate(time.Second)
 	c.Key, c.Secret = got.Key, got.Secret
-	c.Login = &Login{From: from.From, Audience: from.Audience, Rule: got.Rule, Person: got.Person, RenewAt: renewAt}
+	c.Login = &Login{From: from.From, Audience: from.Audience, Rule: got.Rule, Person: got.Person,
+		RenewAt: halfwayTo(got.ExpiresAt), ExpiresAt: got.ExpiresAt}
 	return c
+}
+
+func halfwayTo(end time.Time) time.Time {
+	return time.Now().Add(time.Until(end) / 2).UTC().Truncate(time.Second)
 }
 
 // LogIn gets a token, and trades it for a credential. rule and roots may be empty.
 func LogIn(ctx context.Context, urls []string, roots *x509.CertPool, from tokensource.Source, rule string,
 	options ...api.Option) (*api.Credential, error) {
+	for _, endpoint := range urls {
+		if isPlainAndRemote(endpoint) {
+			return nil, Usagef("an ID token is not sent over plain HTTP to %s: use an endpoint with https://", endpoint)
+		}
+	}
 	if roots != nil {
 		options = append(options, api.WithRoots(roots))
 	}
@@ -51,6 +64,16 @@ func LogIn(ctx context.Context, urls []string, roots *x509.CertPool, from tokens
 		return nil, err
 	}
 	return client.LogIn(ctx, api.CredentialRequest{Token: token, Rule: rule})
+}
+
+// isPlainAndRemote reports whether others could read a request. Unlike a key, a token may be valid at other services.
+func isPlainAndRemote(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return false // api.New explains the mistake.
+	}
+	address, _ := netip.ParseAddr(u.Hostname()) // The zero value is not a loopback address.
+	return u.Scheme == "http" && !address.IsLoopback() && u.Hostname() != "localhost"
 }
 
 // renewal keeps the credential of a context valid while a command runs. Its methods may be called concurrently.
@@ -87,19 +110,38 @@ func (r *renewal) renew(ctx context.Context) error {
 			return nil
 		}
 	}
+	isValid := time.Now().Before(old.ExpiresAt)
+	if isValid { // The command need not wait long for a source that hangs.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, renewalPatience)
+		defer cancel()
+	}
 	from := tokensource.Source{From: old.From, Audience: old.Audience, Getenv: r.vars.Get}
 	got, err := LogIn(ctx, r.urls, r.roots, from, old.Rule, api.WithPatience(renewalPatience))
-	if err != nil {
-		return err
+	if err == nil && got.Person != old.Person { // for example, somebody has chosen another account in gcloud
+		err = fmt.Errorf("the token from %s is now that of %s, not of %s", old.From, got.Person, old.Person)
 	}
-	if got.Person != old.Person { // for example, somebody has chosen another account in gcloud
-		return fmt.Errorf("the token from %s is now that of %s, not of %s", old.From, got.Person, old.Person)
+	switch {
+	case err == nil:
+		return r.save(func(c Context) Context { return c.WithCredential(from, got) })
+	case isValid: // The next commands do not wait for the same failure.
+		later := *old
+		later.RenewAt = halfwayTo(old.ExpiresAt)
+		return errors.Join(err, r.save(func(c Context) Context {
+			c.Login = &later
+			return c
+		}))
 	}
-	oldKey := r.saved.Key
-	r.saved = r.saved.WithCredential(from, got)
+	return err
+}
+
+// save changes this command's context, and the stored one unless another process has given that a new credential.
+func (r *renewal) save(change func(Context) Context) error {
+	old := r.saved
+	r.saved = change(old)
 	return ChangeContexts(r.vars, func(f *Contexts) error {
-		if c := f.Contexts[r.name]; c.Key == oldKey {
-			f.Contexts[r.name] = c.WithCredential(from, got)
+		if c := f.Contexts[r.name]; c.Key == old.Key && c.Secret == old.Secret {
+			f.Contexts[r.name] = change(c)
 		}
 		return nil
 	})

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/internal/text/textfile"
 	"ecs/proto/api"
 )
 
@@ -113,7 +114,7 @@ func (s Source) read(ctx context.Context) (string, error) {
 }
 
 func readLimited(r io.Reader) (string, error) {
-	text, err := io.ReadAll(io.LimitReader(r, api.MaxIDToken+1))
+	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(r), api.MaxIDToken+1))
 	return string(text), err
 }
 

@@ -27,7 +27,7 @@ setAccessRule:
           Domain:   "example.com",
           Team:     "research",
           Role:     "run",
-      })
+      }, false)
       CHECK
       fmt.Println(rule.Key)
     answer: &rule
