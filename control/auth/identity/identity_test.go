@@ -72,6 +72,22 @@ func TestTheFirstKeyNeverChanges(t *testing.T) {
 	}
 }
 
+// One signature in 128 has a number with a leading zero byte.
+func TestEveryTokenVerifies(t *testing.T) {
+	issuer, store := newIssuer(t, Settings{})
+	job := runningTask(task.Identity{Name: "a", Audience: "vault"})
+	trusted, err := issuer.Describe(store.Snapshot(), job.Owner, time.Now())
+	must(t, err)
+	signer, err := issuer.Signer(store.Snapshot())
+	must(t, err)
+	for range 1000 {
+		signed, err := signer.Sign(job, job.Spec.Identities, time.Now())
+		must(t, err)
+		_, err = tokens.Verify(t.Context(), &trusted, "vault", signed["a"])
+		must(t, err)
+	}
+}
+
 func TestACopySignsWithAnotherIssuerAndKey(t *testing.T) {
 	issuer, store := newIssuer(t, Settings{Issuer: "https://ecs.example"})
 	job := runningTask(task.Identity{Name: "a", Audience: "vault"})

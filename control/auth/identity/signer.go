@@ -5,9 +5,12 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/asn1"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -34,7 +37,8 @@ type Version struct{ issuer, cluster, seed string }
 // Signer signs tokens with one issuer and key. Its methods may be called concurrently.
 type Signer struct {
 	Version
-	jws jose.Signer
+	private *ecdsa.PrivateKey
+	header  string // the first part of each token
 }
 
 func newSigner(box Box, version Version) (*Signer, error) {
@@ -42,12 +46,8 @@ func newSigner(box Box, version Version) (*Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := jose.SigningKey{Algorithm: algorithm, Key: jose.JSONWebKey{Key: private, KeyID: public.ID}}
-	jws, err := jose.NewSigner(key, new(jose.SignerOptions).WithType("JWT"))
-	if err != nil {
-		return nil, fmt.Errorf("prepare the signing key: %w", err)
-	}
-	return &Signer{Version: version, jws: jws}, nil
+	header := fmt.Appendf(nil, `{"alg":%q,"kid":%q,"typ":"JWT"}`, algorithm, public.ID)
+	return &Signer{Version: version, private: private, header: base64.RawURLEncoding.EncodeToString(header)}, nil
 }
 
 // deriveKey returns the key of a seed. Verifiers have copies of the result, so the derivation must never change.
@@ -125,14 +125,27 @@ func (s *Signer) Sign(t *task.Task, identities []task.Identity, now time.Time) (
 	return tokens, nil
 }
 
+// sign returns a token in the compact form of RFC 7515. The leader does this for each task, and package jose would
+// need half as long again.
 func (s *Signer) sign(c claims) (string, error) {
 	payload, err := json.Marshal(c)
 	if err != nil {
 		return "", err
 	}
-	signed, err := s.jws.Sign(payload)
+	text := s.header + "." + base64.RawURLEncoding.EncodeToString(payload)
+	digest := sha256.Sum256([]byte(text))
+	// Without a source of randomness, the signature is that of RFC 6979, which is faster to make.
+	encoded, err := s.private.Sign(nil, digest[:], crypto.SHA256)
 	if err != nil {
 		return "", err
 	}
-	return signed.CompactSerialize()
+	var numbers struct{ R, S *big.Int }
+	if _, err := asn1.Unmarshal(encoded, &numbers); err != nil {
+		return "", err
+	}
+	// ES256 has both numbers with 32 bytes each, including any leading zeros.
+	var signature [64]byte
+	numbers.R.FillBytes(signature[:32])
+	numbers.S.FillBytes(signature[32:])
+	return text + "." + base64.RawURLEncoding.EncodeToString(signature[:]), nil
 }

@@ -28,9 +28,11 @@ func measureIdentity(ctx context.Context, o options) (_ *identityResults, err er
 	}
 	defer p.stop()
 	defer func() { err = p.explain(err) }()
-	const identity = `{"identity":["google=projects/1/locations/global/workloadIdentityPools/pool/providers/ecs"],`
+	// Both kinds have a network, because a task that cannot reach Google would only get a warning.
+	const identity = `"identity":["google=projects/1/locations/global/workloadIdentityPools/pool/providers/ecs"],`
+	common := `"network":"egress",` + strings.TrimPrefix(fakeTask, "{")
 	var callers [2]*caller
-	for i, body := range []string{fakeTask, identity + strings.TrimPrefix(fakeTask, "{")} {
+	for i, body := range []string{"{" + common, "{" + identity + common} {
 		callers[i] = newCaller(p.status, p.status.Endpoints, body)
 		defer callers[i].close()
 		if _, _, err := callers[i].closed(ctx, fullLoad, o.warmup); err != nil {
