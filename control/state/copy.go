@@ -27,7 +27,7 @@ func (s *Store) Copied(cluster string, now time.Time, unset ...string) *Snapshot
 	// On a machine of the original, the copy would write to the same audit log.
 	ChangeSettings{Unset: append([]string{"audit_log"}, unset...)}.apply(c)
 	// The commands for a rotation or a grant would otherwise change what the clouds know about the original.
-	ChangeSettings{Unset: []string{IssuerSetting, "identity_google_provider", "identity_aws_role_prefix"}}.apply(c)
+	ChangeSettings{Unset: []string{IssuerSetting, GoogleProviderSetting, AWSRolePrefixSetting}}.apply(c)
 	const reason = "cancelled because this cluster is a copy"
 	for b := range before.Batches() {
 		StopBatch{Batch: b.ID(), Outcome: task.Cancelled, Reason: reason}.apply(c)

@@ -10,8 +10,12 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// IssuerSetting is the name of the setting that has the issuer of identity tokens.
-const IssuerSetting = "identity_issuer"
+// The names of the settings for identity tokens that a copy of a cluster does not inherit.
+const (
+	IssuerSetting         = "identity_issuer"
+	GoogleProviderSetting = "identity_google_provider"
+	AWSRolePrefixSetting  = "identity_aws_role_prefix"
+)
 
 // SigningKeys says which keys sign the identity tokens of tasks. It holds only seeds, from which package identity
 // derives the keys with the cluster's seal key. A SigningKeys never changes.

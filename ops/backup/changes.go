@@ -46,13 +46,16 @@ func (c *Contents) DescribeChanges() (paragraphs []string) {
 	if len(c.Changes.Lost) > 0 {
 		paragraphs = append(paragraphs, "these later changes are lost, so redo them:"+listed(c.Changes.Lost))
 	}
-	return append(paragraphs, c.describeSigningKey())
+	if !c.IsForCopy { // Nobody trusts the key of a copy.
+		paragraphs = append(paragraphs, c.describeSigningKey())
+	}
+	return paragraphs
 }
 
 // describeSigningKey says what the operator has to do about the key for the identity tokens of tasks.
 func (c *Contents) describeSigningKey() string {
 	if c.Restored().SigningKeys().Confirmed() {
-		return "identity tokens keep the signing key of the newest backup; if you have rotated it since, rotate it again"
+		return "identity tokens keep the newest known signing key; if you have rotated it since, rotate it again"
 	}
 	return "identity tokens get a new signing key, because the old one may have been retired; " +
 		"if Google or another service has a copy of the keys, upload `ecsctl identity keys` again"

@@ -32,6 +32,8 @@ type Contents struct {
 	State   *state.Snapshot // as it was saved
 	Time    time.Time       // zero if it is unknown
 	Changes Changes         // see KeepRevocations
+	// IsForCopy makes DescribeChanges leave out what does not concern a copy for a drill.
+	IsForCopy bool
 
 	store        *state.Store
 	term         uint64

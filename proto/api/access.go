@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -92,9 +94,23 @@ type BlockRequest struct {
 
 const credentialPath = "/v2/login"
 
-// LogIn trades an ID token for a credential. The client needs no key for this call, and follows no redirect.
+// LogIn trades an ID token for a credential. The client needs no key for this call. It follows no redirect, and
+// refuses endpoints with plain HTTP, except on loopback.
 func (c *Client) LogIn(ctx context.Context, r CredentialRequest) (*Credential, error) {
+	if i := slices.IndexFunc(c.endpoints, isPlainAndRemote); i >= 0 {
+		return nil, fmt.Errorf("an ID token is not sent over plain HTTP to %s: use https://", c.endpoints[i])
+	}
 	return fetch[Credential](ctx, c, call{method: http.MethodPost, path: credentialPath, from: r})
+}
+
+// isPlainAndRemote reports whether others could read a request. Unlike a key, a token may be valid at other services.
+func isPlainAndRemote(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return false // New has refused such an endpoint.
+	}
+	address, _ := netip.ParseAddr(u.Hostname()) // The zero value is not a loopback address.
+	return u.Scheme == "http" && !address.IsLoopback() && u.Hostname() != "localhost"
 }
 
 // checkRedirect is the default policy of net/http, except for logins. That package keeps a key from other hosts, but

@@ -120,6 +120,7 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 		}
 		r := rebuilder{e: e, source: &source, sealKey: sealKey, yes: yes}
 		if separate {
+			saved.IsForCopy = true
 			return r.run(ctx, saved, copyWarning, func() ([]string, error) {
 				return backup.Copy(dataDir, addr, saved, warningsTo(e))
 			})

@@ -53,6 +53,7 @@ func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place s
 	if err != nil {
 		return err
 	}
+	saved.IsForCopy = r.Copy
 	found.Files = nil // They would double the memory for the state.
 	unread := source.keepRevocations(ctx, cmp.Or(found.Store, saved.Store()), saved)
 	if unread != nil && source.InStore() {

@@ -23,10 +23,7 @@ func accessBlock(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		made, err := keysMadeBy(ctx, client, args[0])
-		if err != nil {
-			return fmt.Errorf("look for keys that %s has made: %w", args[0], err)
-		}
+		made, searchErr := keysMadeBy(ctx, client, args[0])
 		block, err := client.BlockPerson(ctx, api.BlockRequest{Person: args[0], Stop: *stop})
 		if err != nil {
 			return fmt.Errorf("block %s: %w", args[0], err)
@@ -36,6 +33,9 @@ func accessBlock(e *cli.Env) *cobra.Command {
 		for _, key := range made {
 			e.Say("warning: as an admin, they have created or rotated the key or rule %s, which stays valid: "+
 				"rotate or revoke it", cli.Cell(key))
+		}
+		if searchErr != nil {
+			return fmt.Errorf("the search for keys that they have made has failed, so repeat this: %w", searchErr)
 		}
 		return nil
 	})
@@ -52,14 +52,11 @@ func keysMadeBy(ctx context.Context, client *api.Client, person string) ([]strin
 		if rule.Issuer == "" || rule.Role != api.RoleAdmin {
 			continue
 		}
-		// An address is stored in lower case, and any other name as its issuer has written it.
-		for _, name := range slices.Compact([]string{person, access.FoldName(person)}) {
-			dependents, err := client.KeyDependents(ctx, access.PersonKey(rule.ID, name))
-			if err != nil {
-				return nil, err
-			}
-			made = append(made, describeKeys(dependents.Keys)...)
+		dependents, err := client.KeyDependents(ctx, access.PersonKey(rule.ID, person))
+		if err != nil {
+			return nil, err
 		}
+		made = append(made, describeKeys(dependents.Keys)...)
 	}
 	return made, nil
 }

@@ -186,7 +186,7 @@ func TestATokenFollowsNoRedirect(t *testing.T) {
 	defer front.Close()
 	l.stdin = l.issuer.TokenOf(ann)
 	l.run("login --from stdin --endpoint "+front.URL, 1, "follows no redirect")
-	l.run("login --from stdin --endpoint ecs.invalid", 2, "not sent over plain HTTP")
+	l.run("login --from stdin --endpoint ecs.invalid", 1, "not sent over plain HTTP")
 }
 
 func TestAFailedRenewalIsNotRepeatedByEachCommand(t *testing.T) {

@@ -48,13 +48,13 @@ func keysKnownTo(sn *state.Snapshot, holder *access.Key) (known []api.DependentK
 	for k := range sn.Keys() {
 		// What a person has made also counts for the person's rule.
 		for _, by := range []string{k.CreatedBy, k.RotatedByOther} {
-			madeBy[by] = append(madeBy[by], k)
+			madeBy[withFoldedName(by)] = append(madeBy[withFoldedName(by)], k)
 			madeBy[access.StoredKey(by)] = append(madeBy[access.StoredKey(by)], k)
 		}
 	}
 	seen := map[string]bool{holder.ID: true}
 	for queue := []string{holder.ID}; len(queue) > 0; queue = queue[1:] {
-		for _, k := range madeBy[queue[0]] {
+		for _, k := range madeBy[withFoldedName(queue[0])] {
 			if seen[k.ID] {
 				continue
 			}
@@ -66,6 +66,14 @@ func keysKnownTo(sn *state.Snapshot, holder *access.Key) (known []api.DependentK
 		}
 	}
 	return known
+}
+
+// withFoldedName returns a person's key in one spelling, because a block ignores case too. Other ids stay as they are.
+func withFoldedName(id string) string {
+	if _, _, isPerson := access.SplitPersonKey(id); isPerson {
+		return access.FoldName(id)
+	}
+	return id
 }
 
 // hasTeamMate reports whether another valid key can use what a key owns.

@@ -227,3 +227,13 @@ func FuzzAnIssuerLeadsToItsKeys(f *testing.F) {
 		}
 	})
 }
+
+// The commands that ecsctl prints for a rotation or a grant change the provider that Describe names.
+func TestACopyIgnoresTheProviderInItsSettingsFile(t *testing.T) {
+	issuer, store := newIssuer(t, Settings{GoogleProvider: provider, AWSRolePrefix: "role/"})
+	got, err := issuer.Describe(store.Copied("01JH2V6X0C8M4K7Q9R3T5W1Y30", time.Now()), "team:red", time.Now())
+	must(t, err)
+	if got.GoogleProvider != "" || got.AWSRole != "" {
+		t.Errorf("got the original's provider %q and role %q", got.GoogleProvider, got.AWSRole)
+	}
+}

@@ -37,12 +37,23 @@ func NewIssuer(box Box, settings func() Settings) *Issuer {
 
 // URL returns the claim iss of the cluster's tokens.
 func (i *Issuer) URL(sn *state.Snapshot) string {
-	// A copy may have the settings file of its original, and must not pass for it.
-	_, setByAdmin := sn.Settings().Set[state.IssuerSetting]
-	if set := i.settings().Issuer; set != "" && (sn.CopyOf() == "" || setByAdmin) {
-		return set
+	if issuer := i.ownSettings(sn).Issuer; issuer != "" {
+		return issuer
 	}
 	return defaultURL(sn)
+}
+
+// ownSettings returns the settings, without those that a copy may have from the settings file of its original. A copy
+// must neither pass for the original, nor print commands that change what a cloud knows about the original.
+func (i *Issuer) ownSettings(sn *state.Snapshot) Settings {
+	s := i.settings()
+	if sn.CopyOf() != "" {
+		setByAdmin := sn.Settings().Set
+		s.Issuer = setByAdmin[state.IssuerSetting].Value
+		s.GoogleProvider = setByAdmin[state.GoogleProviderSetting].Value
+		s.AWSRolePrefix = setByAdmin[state.AWSRolePrefixSetting].Value
+	}
+	return s
 }
 
 // defaultURL returns an issuer that is unique, and that nobody can register, because .internal is reserved.
@@ -66,7 +77,7 @@ func (i *Issuer) Signer(sn *state.Snapshot) (*Signer, error) {
 
 // Describe returns the issuer, the subject of an owner's tasks, and the keys that are published at a time.
 func (i *Issuer) Describe(sn *state.Snapshot, owner string, now time.Time) (api.Identity, error) {
-	settings := i.settings()
+	settings := i.ownSettings(sn)
 	described := api.Identity{
 		Issuer:         i.URL(sn),
 		Owner:          owner,

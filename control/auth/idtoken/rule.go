@@ -38,7 +38,7 @@ var commonClaims = []string{
 	"family_name", "middle_name", "nickname", "picture", "profile", "website", "gender", "birthdate", "locale",
 	"zoneinfo", "ref", "ref_path", "ref_type", "ref_protected", "environment", "event_name", "workflow",
 	"pipeline_source", "runner_environment", "repository_visibility", "project_visibility",
-	"build_branch", "build_tag", "pipeline_slug", "step_key",
+	"build_branch", "build_tag", "pipeline_slug", "step_key", "preferred_username", "address", "phone_number",
 }
 
 // publicDomains are the best-known domains in which anybody can get an address.
@@ -98,7 +98,7 @@ func CheckRule(r *access.Rule, own string) error {
 			return fmt.Errorf("anybody can get an address at %s: name the whole address instead", domain)
 		}
 	}
-	if slices.Contains(commonClaims, r.PersonClaim) {
+	if isCommon(r.PersonClaim) {
 		return fmt.Errorf("the claim %s cannot name a person, because people share it or can change it", r.PersonClaim)
 	}
 	labels := strings.Split(r.Domain, ".")
@@ -127,7 +127,13 @@ func narrows(issuer, claim string) bool {
 	if owned := ownedClaims[issuer]; owned != nil {
 		return slices.Contains(owned, claim)
 	}
-	return !slices.Contains(commonClaims, claim)
+	return !isCommon(claim)
+}
+
+// isCommon reports whether a claim is one of commonClaims, or is inside one.
+func isCommon(claim string) bool {
+	outermost, _, _ := strings.Cut(claim, ".")
+	return slices.Contains(commonClaims, outermost)
 }
 
 // DefaultPersonClaim returns the claim that names a person if a rule chooses none. That is the address wherever it can

@@ -75,27 +75,32 @@ func (t *Token) Match(r *access.Rule) (person string, err error) {
 	}
 	person = textOf(t.claim(r.PersonClaim))
 	if err := CheckPerson(person); err != nil {
-		const text = "its claim %s, which the rule's --person-claim names, %w"
+		const text = "its claim %s, which is to name the person, %w (for jobs, the rule may need --person-claim sub)"
 		return "", fmt.Errorf(text, r.PersonClaim, err)
 	}
 	return person, nil
 }
 
-// claim returns the value of a claim. An address counts only if it is verified. Unless the token has a claim with the
-// whole name, a dot leads into an object, as in Keycloak's realm_access.roles.
+// claim returns the value of a claim. An address counts only if it is verified.
 func (t *Token) claim(name string) any {
 	if name == ClaimEmail {
 		return t.Address()
 	}
-	if value, found := t.claims[name]; found {
+	return member(t.claims, name)
+}
+
+// member returns the value of a name in which a dot may lead into an object, as in Keycloak's realm_access.roles. A dot
+// may also be part of a name, as the first one in kubernetes.io.namespace.
+func member(object map[string]any, name string) any {
+	if value, found := object[name]; found {
 		return value
 	}
-	var value any = t.claims
-	for part := range strings.SplitSeq(name, ".") {
-		object, _ := value.(map[string]any)
-		value = object[part]
+	for i, c := range name {
+		if inner, isObject := object[name[:i]].(map[string]any); c == '.' && isObject {
+			return member(inner, name[i+1:])
+		}
 	}
-	return value
+	return nil
 }
 
 // has reports whether a claim is a value, or a list that contains it.

@@ -46,7 +46,7 @@ def resolve(
 ) -> Access:
     """Combine the arguments, the environment variables and the context, in that order of precedence."""
     given = {} if context else variables  # beside a named context, they may belong to another cluster
-    endpoints = _split(endpoint or given.get("ECS_ENDPOINT", ""))
+    endpoints = split_endpoints(endpoint or given.get("ECS_ENDPOINT", ""))
     key = key or given.get("ECS_KEY", "")
     secret = secret or given.get("ECS_SECRET", "")
     name = context or given.get("ECS_CONTEXT", "")
@@ -54,7 +54,7 @@ def resolve(
     saved: dict[str, Any] = {}
     if name or endpoints or not (key and secret):  # a key without an address is for the control node on this machine
         saved = _read_context(variables, name)
-    if endpoints and not context and endpoints != _split(saved.get("endpoints", "")):
+    if endpoints and not context and endpoints != split_endpoints(saved.get("endpoints", "")):
         saved = {}  # the secret of a context is never sent to another cluster
     _check_context(saved, needs_endpoints=not endpoints)
     if not key and not secret:
@@ -64,7 +64,7 @@ def resolve(
             "an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, "
             "set ECS_KEY and ECS_SECRET, or pass key and secret to ecs.Client"
         )
-    endpoints = endpoints or _split(saved.get("endpoints", "")) or [DEFAULT_ENDPOINT]
+    endpoints = endpoints or split_endpoints(saved.get("endpoints", "")) or [DEFAULT_ENDPOINT]
     for number, url in enumerate(endpoints, 1):
         if not _is_valid(url):
             raise ConfigError(f'endpoint {number} is not a valid URL: write it like "{DEFAULT_ENDPOINT}"')
@@ -84,7 +84,7 @@ def find_again(variables: Mapping[str, str], wanted: Access) -> Access:
     )
 
 
-def _split(endpoints: str | Sequence[str]) -> list[str]:
+def split_endpoints(endpoints: str | Sequence[str]) -> list[str]:
     """Split a list of URLs, in which a host alone means http://host, and remove their users and passwords."""
     text = endpoints if isinstance(endpoints, str) else ",".join(endpoints)
     urls = [url.strip() for url in text.split(",") if url.strip()]

@@ -14,3 +14,7 @@ class Login(Case):
             client.secrets()
         self.assertEqual(json.loads(node.seen[0].body), {"token": "x.y.z", "rule": "staff"})
         self.assertEqual(node.seen[1].headers["Authorization"], basic("rule~ann@example.com", "a.b"))
+
+    def test_a_token_is_not_sent_over_plain_http(self) -> None:
+        with self.assertRaisesRegex(ValueError, "plain HTTP"):
+            ecs.login("ecs.invalid:8448", "x.y.z")

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -27,8 +28,8 @@ func lockFile(path string) (unlock func(), err error) {
 		if err == nil {
 			_ = file.Close() // Nothing was written.
 			return func() {
-				_ = os.Remove(lock) // If this fails, the next process removes the lock once it is old.
-				_ = os.Remove(dir)  // This fails if there is something in the directory.
+				_ = os.Remove(lock)    // If this fails, the next process removes the lock once it is old.
+				_ = syscall.Rmdir(dir) // This fails if the directory is a symbolic link, or is not empty.
 			}, nil
 		}
 		// Another process may just have removed the directory.

@@ -5,8 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net/netip"
-	"net/url"
 	"sync"
 	"time"
 
@@ -46,11 +44,6 @@ func halfwayTo(end time.Time) time.Time {
 // LogIn gets a token, and trades it for a credential. rule and roots may be empty.
 func LogIn(ctx context.Context, urls []string, roots *x509.CertPool, from tokensource.Source, rule string,
 	options ...api.Option) (*api.Credential, error) {
-	for _, endpoint := range urls {
-		if isPlainAndRemote(endpoint) {
-			return nil, Usagef("an ID token is not sent over plain HTTP to %s: use an endpoint with https://", endpoint)
-		}
-	}
 	if roots != nil {
 		options = append(options, api.WithRoots(roots))
 	}
@@ -64,16 +57,6 @@ func LogIn(ctx context.Context, urls []string, roots *x509.CertPool, from tokens
 		return nil, err
 	}
 	return client.LogIn(ctx, api.CredentialRequest{Token: token, Rule: rule})
-}
-
-// isPlainAndRemote reports whether others could read a request. Unlike a key, a token may be valid at other services.
-func isPlainAndRemote(endpoint string) bool {
-	u, err := url.Parse(endpoint)
-	if err != nil {
-		return false // api.New explains the mistake.
-	}
-	address, _ := netip.ParseAddr(u.Hostname()) // The zero value is not a loopback address.
-	return u.Scheme == "http" && !address.IsLoopback() && u.Hostname() != "localhost"
 }
 
 // renewal keeps the credential of a context valid while a command runs. Its methods may be called concurrently.
