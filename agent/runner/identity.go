@@ -53,7 +53,9 @@ func (k *IdentityKeeper) started(c runtime.Container) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.mu.container, _ = c.(runtime.IdentityHolder)
-	wait.Notify(k.changed)
+	if k.mu.pending {
+		wait.Notify(k.changed)
+	}
 }
 
 // keep keeps the container's tokens up to date until end is called.

@@ -18,9 +18,9 @@ type identityResults struct {
 }
 
 // identityRounds is odd, so that the median is one of the rounds.
-const identityRounds = 15
+const identityRounds = 61
 
-// measureIdentity lets both kinds of tasks take turns on one cluster, because the machine's speed drifts.
+// measureIdentity lets both kinds of tasks take short turns on one cluster, because the machine's speed drifts.
 func measureIdentity(ctx context.Context, o options) (_ *identityResults, err error) {
 	p, err := startPlane(ctx, o, o.port+100)
 	if err != nil {
@@ -28,8 +28,17 @@ func measureIdentity(ctx context.Context, o options) (_ *identityResults, err er
 	}
 	defer p.stop()
 	defer func() { err = p.explain(err) }()
+	admin, err := p.status.Client()
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	provider := "projects/123456789012/locations/global/workloadIdentityPools/ecs-abcd1234/providers/cluster"
+	if _, err := admin.ChangeSettings(ctx, map[string]*string{"identity_google_provider": &provider}); err != nil {
+		return nil, err
+	}
 	// Both kinds have a network, because a task that cannot reach Google would only get a warning.
-	const identity = `"identity":["google=projects/1/locations/global/workloadIdentityPools/pool/providers/ecs"],`
+	const identity = `"identity":["google"],`
 	common := `"network":"egress",` + strings.TrimPrefix(fakeTask, "{")
 	var callers [2]*caller
 	for i, body := range []string{"{" + common, "{" + identity + common} {
@@ -43,7 +52,7 @@ func measureIdentity(ctx context.Context, o options) (_ *identityResults, err er
 	var ratios []float64
 	for round := range identityRounds {
 		for _, i := range []int{round % 2, 1 - round%2} {
-			times, took, err := callers[i].closed(ctx, fullLoad, o.span)
+			times, took, err := callers[i].closed(ctx, fullLoad, o.span/4)
 			if err != nil {
 				return nil, err
 			}
