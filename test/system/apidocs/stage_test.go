@@ -23,6 +23,7 @@ import (
 	"ecs/test/fake/layers"
 	harness "ecs/test/harness/cluster"
 	"ecs/test/images"
+	"ecs/test/fake/issuer"
 )
 
 // stage is a cluster with everything that the examples refer to, and with an entry in every list.
@@ -120,6 +121,14 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		return append(env, "KEY_ID="+s.key(t))
 	case "DELETE /v2/join/tokens/{id}":
 		return append(env, fmt.Sprintf("TOKEN_ID=%x", s.token(t).Hash()))
+	case "POST /v2/login":
+		return append(env, "ID_TOKEN="+s.idToken(t))
+	case "GET /v2/access":
+		person := ask[api.Credential](t, s, "POST /v2/login", api.CredentialRequest{Token: s.idToken(t)})
+		theirs := &stage{Cluster: s.WithKey(person.Key, person.Secret)}
+		ask[api.Schedule](t, theirs, "PUT /v2/schedules/prices", api.ScheduleRequest{Timing: api.Timing{Cron: "@yearly"},
+			BatchRequest: api.BatchRequest{Task: sleeper}})
+		t.Cleanup(func() { theirs.Call(0, http.MethodDelete, "/v2/schedules/prices", nil) })
 	case "POST /v2/join":
 		return append(env, "JOIN_TOKEN="+s.token(t).String(), "CSR="+certificateRequest(t))
 	case "POST /v2/cluster/gossip-key":
@@ -128,6 +137,14 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		})
 	}
 	return env
+}
+
+// idToken returns a token that the access rule staff admits.
+func (s *stage) idToken(t *testing.T) string {
+	t.Helper()
+	company := issuer.Start(t)
+	ask[api.AccessRule](t, s, "PUT /v2/access/rules/staff", company.Rule(`"domain":"example.com"`))
+	return company.TokenOf("maria@example.com")
 }
 
 func (s *stage) enableBackups(t *testing.T) {

@@ -3,7 +3,11 @@
 logIn:
   - note: '`ID_TOKEN` holds a token, for example from `gcloud auth print-identity-token`.'
     curl: |
-      jq -n '{token: env.ID_TOKEN}' | curl --json @- "$ECS_ENDPOINT/v2/login"
+      jq -n '{token: env.ID_TOKEN}' | curl "${ECS_ENDPOINT%%,*}/v2/login" \
+        -H 'Content-Type: application/json' -d @-
+    python: |
+      with ecs.login(os.environ["ECS_ENDPOINT"], os.environ["ID_TOKEN"]) as logged_in:
+          print(logged_in.identity().owner)
     go: |
       got, err := client.LogIn(ctx, api.CredentialRequest{Token: os.Getenv("ID_TOKEN")})
       CHECK
