@@ -20,10 +20,10 @@ import (
 
 	"ecs/internal/backupfile"
 	"ecs/proto/api"
+	"ecs/test/fake/issuer"
 	"ecs/test/fake/layers"
 	harness "ecs/test/harness/cluster"
 	"ecs/test/images"
-	"ecs/test/fake/issuer"
 )
 
 // stage is a cluster with everything that the examples refer to, and with an entry in every list.
