@@ -40,7 +40,8 @@ var ecsctl = cli.Program{
 		tasks.Command, tasks.PS, tasks.Top, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Pause, tasks.Resume, tasks.Fork, tasks.Network,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{
-		cluster.Command, nodes.Command, keys.Command, keys.Access, usage.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,
+		cluster.Command, nodes.Command, keys.Command, keys.Access, usage.Command,
+		check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,
 	}},
 	{Title: "Setting up a cluster", Commands: []cli.Command{
 		dev.Command, dep.Command, cluster.Join, cluster.Leave, ca.Command, keys.Creds,

@@ -74,7 +74,7 @@ func (i *issued) values() identity.Tokens {
 	return i.tokens
 }
 
-// keepOnly forgets the tokens of all other attempts.
+// keepOnly forgets the tokens of the attempts that are not in present, because those have ended.
 func (a *attemptTokens) keepOnly(present map[task.AttemptID]bool) {
 	maps.DeleteFunc(a.byAttempt, func(attempt task.AttemptID, _ *issued) bool { return !present[attempt] })
 }

@@ -38,9 +38,9 @@ func (sn *Snapshot) format() uint32 {
 }
 
 // Write writes the whole state: a header, the nodes by ID, stored images and logins, the batches and then the inputs by ID, the schedules,
-// the tasks by Seq, the prewarm requests by image, then keys, tokens, revoked certificates, blocks, deliveries, usage, backups, secrets, and the gossip key ring
-// with the nodes that confirmed it. Equal states give equal bytes. Write may run
-// concurrently with Apply.
+// the tasks by Seq, the prewarm requests by image, then keys, tokens, revoked certificates, blocked people,
+// deliveries, usage, backups, secrets, and the gossip key ring with the nodes that confirmed it. Equal states give
+// equal bytes. Write may run concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error { return sn.WriteWithHistory(w, nil) }
 
 // WriteWithHistory is like Write, but adds the records of package history if the log version allows them. They are no

@@ -63,7 +63,8 @@ func (h *history) otherKey() string {
 	return public
 }
 
-// A recovery reads the survivor's disk again, and takes only the revocations of the state that was merged.
+// `ecsctl cluster recover` starts from the surviving node's own state, and merges the state that it has compared with
+// the backups into that. The confirmation of the signing key must survive this second merge.
 func TestARecoveryKeepsTheSigningKeyThatTheStoreConfirms(t *testing.T) {
 	h := newHistory(t)
 	newest := h.backUp(state.ChangeSettings{Set: map[string]string{"backup_key": h.public}})

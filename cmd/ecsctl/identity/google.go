@@ -20,7 +20,7 @@ const googleIAM = "//iam.googleapis.com/"
 var (
 	// A name with dots may have 222 characters.
 	googleBucket = lazy.Regexp(`^[a-z0-9]([a-z0-9_-]{1,61}|[a-z0-9_-]{0,62}\.[a-z0-9_.-]{0,157})[a-z0-9]$`)
-	// Some old projects have a domain before their id.
+	// The IDs of some old projects begin with a domain, as in example.com:my-project.
 	googleProject = lazy.Regexp(`^([a-z0-9.-]+:)?[a-z][a-z0-9-]{4,28}[a-z0-9]$`)
 )
 

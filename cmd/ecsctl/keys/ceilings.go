@@ -68,7 +68,8 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, hosts, egress (which includes hosts); any: all", listed)
 	k.flag(flags, "hosts", "hosts", "`HOSTS` that tasks and webhooks may reach, such as example.com,*.example.org:22 or @FILE, which forbids the network egress; none: no host; any: no limit", k.hosts)
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
-	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", listedOrNone)
+	k.flag(flags, "capabilities", "capabilities",
+		"`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", listedOrNone)
 	k.flag(flags, "audiences", access.FieldAudiences,
 		"`AUDIENCES` for which tasks may get identity tokens, such as google,aws; none: no tokens; any: all", listedOrNone)
 	k.flag(flags, "isolation", access.FieldIsolation,

@@ -33,8 +33,8 @@ func parseCredentialRequest(body []byte) (r api.CredentialRequest, err error) {
 	return r, err
 }
 
-// parseRule returns the key of a rule, without its id and name. It leaves the meaning of the conditions to
-// idtoken.CheckRule.
+// parseRule parses an access rule, which is stored as an access.Key. The caller sets the ID and the name, and calls
+// idtoken.CheckRule to refuse conditions that anybody could meet.
 func parseRule(body []byte) (k access.Key, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		rule := &access.Rule{

@@ -29,7 +29,7 @@ type Resource struct {
 	Gate     *route.Gate
 	Verifier *idtoken.Verifier
 	MAC      auth.MAC
-	// OwnIssuer returns the issuer of the tokens that this cluster gives to tasks. It may be nil.
+	// OwnIssuer returns the issuer of the tokens that this cluster gives to tasks. The field may be nil.
 	OwnIssuer func() string
 	// Syncs limits, by address, the refused logins that cause a request to the leader.
 	Syncs *limit.Limiter

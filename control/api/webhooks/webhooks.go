@@ -88,7 +88,8 @@ func deliveriesOf(sn *state.Snapshot, whose route.Selection, from state.Delivery
 		return sn.DeliveriesOf(whose.Owner, from), sn.DeliveryCountOf(whose.Owner)
 	}
 	ofKey := func(from state.DeliveryID) []*state.Delivery {
-		return slices.DeleteFunc(slices.Collect(sn.DeliveriesOf(whose.Owner, from)), func(d *state.Delivery) bool { return !whose.Has(d.Owner, d.SubmittedBy) })
+		ofOwner := slices.Collect(sn.DeliveriesOf(whose.Owner, from))
+		return slices.DeleteFunc(ofOwner, func(d *state.Delivery) bool { return !whose.Has(d.Owner, d.SubmittedBy) })
 	}
 	return slices.Values(ofKey(from)), len(ofKey(state.DeliveryID{}))
 }

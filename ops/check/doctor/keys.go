@@ -111,8 +111,10 @@ func tooLongLived(ctx context.Context, client *api.Client, keys []api.Key, now t
 	}
 	var names []string
 	for _, k := range keys {
-		// The hour allows for a clock that is behind the cluster's. An access rule has no secret that could grow old.
-		if most > 0 && k.Issuer == "" && (k.ExpiresAt.IsZero() || k.ExpiresAt.Sub(now) > most+time.Hour) {
+		// max_key_life limits the age of secrets, and an access rule has no secret.
+		isAccessRule := k.Issuer != ""
+		// The hour allows for a clock that is behind the cluster's.
+		if most > 0 && !isAccessRule && (k.ExpiresAt.IsZero() || k.ExpiresAt.Sub(now) > most+time.Hour) {
 			names = append(names, describeKey(k, now))
 		}
 	}

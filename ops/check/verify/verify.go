@@ -114,8 +114,15 @@ func checksOf(t Target) []Check {
 	batches, box := &batchChecks{caller: c}, &sandboxChecks{caller: c, mark: mark}
 	v1, nodes, cluster := &v1Checks{c}, &nodeChecks{caller: c}, &clusterChecks{c}
 	images := &imageChecks{caller: c, mark: mark}
-	return append(slices.Concat(v1.all(), images.all(cluster), (&secretChecks{c, mark}).all(cluster), (&scheduleChecks{caller: c, name: mark}).all(cluster),
-		(&identityChecks{caller: c}).all(cluster), accessChecks{c}.all()),
+	byTopic := slices.Concat(
+		v1.all(),
+		images.all(cluster),
+		(&secretChecks{c, mark}).all(cluster),
+		(&scheduleChecks{caller: c, name: mark}).all(cluster),
+		(&identityChecks{caller: c}).all(cluster),
+		accessChecks{c}.all(),
+	)
+	return append(byTopic,
 		Check{"submitTask", "run a task and wait for its result", tasks.submit},
 		Check{"submitTask", "return the same task for the same idempotency key", tasks.repeat},
 		Check{"submitTask", "refuse an invalid task and name every fault", tasks.refuse},

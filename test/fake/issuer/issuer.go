@@ -83,7 +83,7 @@ func (i *Issuer) Keypair() *mockoidc.Keypair {
 	return i.mock.Keypair
 }
 
-// ClaimsOf returns the claims of a valid token for a verified address, after some changes.
+// ClaimsOf returns the claims of a valid token for a verified address. Each of changes replaces or removes claims.
 func (i *Issuer) ClaimsOf(address string, changes ...Claims) jwt.MapClaims {
 	claims := jwt.MapClaims{"iss": i.URL, "aud": Audience, "sub": "id of " + address, "email": address,
 		"email_verified": true, "iat": i.Now().Unix(), "exp": i.Now().Add(time.Hour).Unix()}

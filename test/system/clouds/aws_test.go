@@ -44,7 +44,7 @@ func (a awsTask) run(t *testing.T, s *stage) {
 	}
 }
 
-// The name of one team begins with that of the other, so a policy that compared prefixes would fail.
+// One team's name is a prefix of the other's, so this test fails if the trust policy compares only prefixes.
 func TestTheAWSCLIReachesOnlyTheBucketOfItsTeam(t *testing.T) {
 	s := newStage(t)
 	iam := serveIAM(s)
