@@ -3,4 +3,4 @@
 package version
 
 // Log is an artificial next version without changes, for tests of upgrades.
-const Log = 11
+const Log = 12
