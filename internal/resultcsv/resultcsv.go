@@ -51,7 +51,8 @@ type Table struct {
 
 	unseen        []string // the fields that no object has had so far
 	objects       int
-	changed, long int // how many cells were made harmless, and how many are too long for a spreadsheet
+	others        []string // the names in the first object that are not among the fields
+	changed, long int      // how many cells were made harmless, and how many are too long for a spreadsheet
 }
 
 // New returns the table for a batch. sample is any of its results, or nil if there is none.
@@ -172,7 +173,10 @@ func (t *Table) fillFields(cells []string, stdout []byte) bool {
 	if json.Unmarshal(bytes.TrimPrefix(stdout, []byte("\ufeff")), &object) != nil || object == nil {
 		return false
 	}
-	t.objects++
+	if t.objects++; t.objects == 1 {
+		isField := func(name string) bool { return slices.Contains(t.options.Fields, name) }
+		t.others = slices.DeleteFunc(slices.Sorted(maps.Keys(object)), isField)
+	}
 	t.unseen = slices.DeleteFunc(t.unseen, func(name string) bool { return object[name] != nil })
 	for i, name := range t.options.Fields {
 		cells[i] = text.OfJSON(object[name])
@@ -180,12 +184,22 @@ func (t *Table) fillFields(cells []string, stdout []byte) bool {
 	return true
 }
 
+// CheckFields returns an error if no row so far has a field, although the items print one with a similar name.
+func (t *Table) CheckFields() error {
+	for _, name := range t.unseen {
+		if similar := text.Similar(name, t.others); similar != "" {
+			return fmt.Errorf("the column %s is empty, because no item has printed that field: did you mean %q?", name, similar)
+		}
+	}
+	return nil
+}
+
 // Warnings returns what a user should know about the rows so far.
 func (t *Table) Warnings() (all []string) {
 	if !t.whole && len(t.columns) > 0 {
 		all = append(all, "the table has only the columns that the command uses: `ecsctl batch run --csv` stores all, also with --detach")
 	}
-	if t.objects > 0 && len(t.unseen) > 0 {
+	if t.objects > 0 && len(t.unseen) > 0 && t.CheckFields() == nil {
 		all = append(all, fmt.Sprintf("no item has printed the field %s: check its spelling", strings.Join(t.unseen, " or ")))
 	}
 	if t.changed > 0 {

@@ -2,10 +2,9 @@ package batch
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"ecs/cmd/ecsctl/batch/folder"
 	"ecs/cmd/ecsctl/batch/pattern"
@@ -20,13 +19,12 @@ type copier struct {
 	outputs *results.Outputs
 	folders *folder.Set
 	input   *input // if this command has read the input; otherwise the results tell what their items were made from
-
-	stale      int // how many files of earlier runs lie among the copied ones
-	firstStale string
 }
 
-func newCopier(outputs *results.Outputs) *copier {
-	return &copier{outputs: outputs, folders: folder.NewSet(outputs.Locals())}
+func newCopier(outputs *results.Outputs, replace, keep bool) *copier {
+	c := &copier{outputs: outputs, folders: folder.NewSet(outputs.Locals())}
+	c.folders.Replace, c.folders.Keep = replace, keep
+	return c
 }
 
 // checkInput makes sure that each item of a new batch gets a place of its own.
@@ -43,8 +41,53 @@ func (c *copier) checkInput(in *input) error {
 	return nil
 }
 
-// checkResults is checkInput for the items of an existing batch that have ended. The others are checked when they are copied.
+// checkNewBatch refuses folders that have results, unless they are those of the batch that an idempotency key
+// continues. client is nil for a dry run.
+func (c *copier) checkNewBatch(ctx context.Context, client *api.Client, key string) error {
+	used, err := c.folders.Survey()
+	if err != nil || !used || key != "" && client == nil {
+		return err
+	}
+	if key == "" {
+		return c.folders.Admit(folder.Run{})
+	}
+	found, _, err := list(ctx, client, api.BatchListOptions{}, 1, func(b *api.Batch) bool { return b.IdempotencyKey == key })
+	if err != nil {
+		return fmt.Errorf("look for the batch that --key continues: %w", err)
+	}
+	if len(found) == 0 {
+		return c.folders.Admit(folder.Run{})
+	}
+	return c.admit(ctx, client, found[0].ID)
+}
+
+// admit refuses folders that have other results than those of a batch, of the batches that it repeats, and of their retries.
+func (c *copier) admit(ctx context.Context, client *api.Client, id string) error {
+	var run folder.Run
+	for id != "" {
+		b, err := get(ctx, client, id)
+		if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) { // a retry can outlive the first batch
+			run.Batches, run.Items = append(run.Batches, id), api.MaxBatchItems
+			break
+		} else if err != nil {
+			return err
+		}
+		run.Batches, run.Items = slices.Concat(run.Batches, []string{id}, b.Retries), b.Counts.Items
+		id = b.RetryOf
+	}
+	return c.folders.Admit(run)
+}
+
+// checkResults is checkNewBatch for an existing batch, and checkInput for its items that have ended. The others are
+// checked when they are copied.
 func (c *copier) checkResults(ctx context.Context, client *api.Client, b *api.Batch) error {
+	used, err := c.folders.Survey()
+	if used {
+		err = c.admit(ctx, client, b.ID)
+	}
+	if err != nil {
+		return err
+	}
 	for after := 0; len(c.folders.Names()) > 0 && after < ended(b.Counts); {
 		page, err := client.BatchResults(ctx, b.ID, api.ResultOptions{After: after, MaxInline: new(api.Size)})
 		if err != nil {
@@ -74,38 +117,31 @@ func (c *copier) places(r *api.BatchResult) ([]string, error) {
 	return c.folders.Places(r.OriginalIndex, values)
 }
 
-// warnOfEarlierResults is for a command that expects its folders to be new.
-func (c *copier) warnOfEarlierResults(console *cli.Console) {
-	if paths := c.folders.EarlierResults(); len(paths) > 0 {
-		console.Say("warning: --output finds earlier results, such as %s, and mixes the new ones with them: files with the same name are replaced, and the others stay",
-			cli.Cell(strings.Join(paths, " and ")))
-	}
-}
-
 // copy copies the files of one item. It returns an error unless all were kept and have arrived.
 func (c *copier) copy(ctx context.Context, client *api.Client, r *api.BatchResult, task *api.Task, show progress.Display) error {
 	places, err := c.places(r)
 	if err != nil {
 		return err
 	}
-	earlier := folder.FilesAt(places)
-	err = c.outputs.CopyTo(ctx, client, task, places, func(local string) { delete(earlier, local) }, show)
-	for _, name := range slices.Sorted(maps.Keys(earlier)) {
-		if c.stale++; c.stale == 1 {
-			c.firstStale = name
-		}
-	}
-	return err
+	return c.folders.Fill(places, r.Task, func(arrived func(local string)) error {
+		return c.outputs.CopyTo(ctx, client, task, places, arrived, show)
+	})
 }
 
-// warnOfStaleFiles says if the user's folders may have files of an earlier run of the items of a batch.
-func (s *session) warnOfStaleFiles(b *api.Batch) {
-	switch c := s.how.copier; {
-	case c.stale == 1:
-		s.screen.say("warning: %s is from an earlier run, and the new run of its item has not replaced it", cli.Cell(c.firstStale))
-	case c.stale > 1:
-		s.screen.say("warning: %d files, such as %s, are from an earlier run, and the new runs of their items have not replaced them", c.stale, cli.Cell(c.firstStale))
+// checkUnmixed fails if files of other runs lie among the copied ones, which can show only after the copy.
+func (s *session) checkUnmixed(b *api.Batch) error {
+	mixed, err := s.how.copier.folders.Mixed()
+	if err != nil || mixed == "" {
+		return err
 	}
+	replacing := *s.how
+	replacing.replace = true
+	s.screen.say("%s is from another run, and lies among the new results; to delete such files: %s", cli.Cell(mixed), replacing.resultsCommand(b.ID, 0))
+	return cli.Exit(cli.ExitFailed, nil)
+}
+
+// sayIfNotCopied says if the user's folders may still have the files that a retry was to replace.
+func (s *session) sayIfNotCopied(b *api.Batch) {
 	var flags []string
 	for _, kept := range b.Spec.Outputs {
 		if !s.how.outputs.CopiesFrom(kept) {

@@ -3,11 +3,15 @@ package batch
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,19 +60,106 @@ func TestResultsAreNamedAfterTheirInputs(t *testing.T) {
 	}
 }
 
-func TestASecondBatchIntoOneFolderGetsANotice(t *testing.T) {
-	for _, command := range []string{"run --output /out:r i", "run --output /out:r/{}.d i", "results --last --output /out:r"} {
-		inDirectoryWith(t, "r/README", "")
-		for round, line := range []string{"a", "b"} {
-			_, stderr, status := leavingAPage(t, exited(0, 0, "", "")).run(line, strings.Fields(command)...)
-			if strings.Contains(stderr, "earlier results") != (round == 1) || status != 0 {
-				t.Errorf("%s, round %d: got %q with status %d", command, round, stderr, status)
+// visibleFiles lists the files below the working directory, without the records of results.
+func visibleFiles() string {
+	var names []string
+	filepath.WalkDir(".", func(name string, entry fs.DirEntry, _ error) error {
+		if !entry.IsDir() && entry.Name()[0] != '.' {
+			names = append(names, name)
+		}
+		return nil
+	})
+	return strings.Join(names, " ")
+}
+
+// recorded returns a line of a folder's record.
+func recorded(batch, place string, files ...string) string {
+	line, _ := json.Marshal(map[string]any{"batch": batch, "task": "old", "place": place, "files": files})
+	return string(line) + "\n"
+}
+
+func TestAFolderDoesNotMixTwoRuns(t *testing.T) {
+	numbered := []string{"r/000000/old", "", "r/000001/old", "", "r/202701/mine", "", "r/README", ""}
+	listed := append([]string{"r/000001/mine", "", "r/.ecs-results",
+		recorded(otherID, "000000", "000000/old") + `{"cut` + "\n" + recorded(otherID, "000001", "000001/old", "../mine"), "mine", ""}, numbered...)
+	named := []string{"r/b/old", "", "r/README", "", "r/.ecs-results", recorded(otherID, "b", "b", "b/old")}
+	for _, c := range []struct {
+		files          []string
+		command, after string // after is the files after --replace-results, or "" if that is refused too
+	}{
+		{numbered, "run --output /out:r i", "r/000000/page r/202701/mine r/README"},
+		{numbered, "results --output /out:r --last", "r/000000/page r/202701/mine r/README"},
+		{listed, "run --output /out:r i", "mine r/000000/page r/000001/mine r/202701/mine r/README"},
+		{listed, "run --key new --output /out:r i", "mine r/000000/page r/000001/mine r/202701/mine r/README"},
+		{listed, "retry --output /out:r --last", "mine r/000000/page r/000001/mine r/202701/mine r/README"},
+		{named, "run --output /out:r/{} i", "r/README r/a/page"},
+		{[]string{"r/a.md", "", "r/README", ""}, "run --output /out/page:r/{}.md i", "r/README r/a.md"},
+		{[]string{"r/a.md", "", "r/b.md", ""}, "run --output /out/page:r/{}.md i", ""},
+	} {
+		inDirectoryWith(t, c.files...)
+		before, s, args := visibleFiles(), leavingAPage(t, exited(0, 0, "", "")), strings.Fields(c.command)
+		_, stderr, status := s.run("a", args...)
+		if mentions(t, stderr, "another run", "--replace-results"); status == 0 || len(s.keys) > 0 || visibleFiles() != before {
+			t.Errorf("%s: got status %d after %d submissions, and %s", c.command, status, len(s.keys), visibleFiles())
+		}
+		for range 2 { // the second round must not take the user's files for results
+			_, stderr, status = s.run("a", slices.Insert(args, 1, "--replace-results")...)
+			if got := visibleFiles(); got != cmp.Or(c.after, before) || (status == 0) != (c.after != "") {
+				t.Errorf("%s with the flag: got %s with status %d: %s", c.command, got, status, stderr)
 			}
 		}
 	}
 }
 
-func TestARetryTellsOfStaleFiles(t *testing.T) {
+func TestAFolderTakesTheResultsThatBelongThere(t *testing.T) {
+	for command, files := range map[string][]string{
+		"run --output /out:r/{} i":                {"r/README", "", "r/b", ""},
+		"run --output /out:r/{}.json i":           {"r/a.txt", "", "r/.ecs-results", recorded(otherID, "a.txt", "a.txt")},
+		"run --output /out:r i":                   {"r/.ecs-results", recorded(otherID, "000000", "000000/deleted")},
+		"run --keep-results --output /out:r/{} i": {"r/b", "", "r/.ecs-results", recorded(otherID, "b", "b")},
+		"run --key k --output /out:r i":           {"r/000000/page", ""},
+		"retry --last --output /out:r":            {"r/000000/page", ""},
+		"results --last --output /out:r":          {"r/000000/mine", "", "r/000000/page", "", "r/.ecs-results", recorded(id, "000000", "000000/page")},
+	} {
+		inDirectoryWith(t, files...)
+		s := leavingAPage(t, exited(0, 0, "", ""))
+		s.amend = func(b *api.Batch) { b.IdempotencyKey = "k" }
+		if _, stderr, status := s.run("a", strings.Fields(command)...); status != 0 || !exists(files[0]) {
+			t.Errorf("%s: got %q with status %d, and %s", command, stderr, status, visibleFiles())
+		}
+	}
+}
+
+func TestResultsAreReplacedOnlyWhenTheBatchStarts(t *testing.T) {
+	inDirectoryWith(t, "r/000000/old", "")
+	s := leavingAPage(t, exited(0, 0, "", ""))
+	s.refusal = &api.Problem{Status: http.StatusBadRequest, Code: api.CodeInvalidTask}
+	for _, flag := range []string{"--dry-run", "--json"} {
+		if s.run("a", "run", flag, "--replace-results", "--output", "/out:r", "i"); visibleFiles() != "r/000000/old" {
+			t.Errorf("%s: got %q", flag, visibleFiles())
+		}
+	}
+	if _, stderr, status := s.run("", "run", "--output", "/out:r", "i"); status == 0 || !strings.Contains(stderr, "another run") {
+		t.Errorf("an empty input: got %q with status %d", stderr, status)
+	}
+}
+
+func TestARunThatFillsTheFolderMeanwhileIsNoticed(t *testing.T) {
+	inDirectoryWith(t)
+	s := leavingAPage(t, exited(0, 0, "", ""))
+	s.intercept(t, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodPost {
+			os.WriteFile("r/b", nil, 0o644)
+			os.WriteFile("r/.ecs-results", []byte(recorded(otherID, "b", "b")), 0o644)
+		}
+		return false
+	})
+	if _, stderr, status := s.run("a", "run", "--output", "/out:r/{}", "i"); status != 1 || !strings.Contains(stderr, "r/b is from another run") {
+		t.Errorf("got %q with status %d", stderr, status)
+	}
+}
+
+func TestARetryFailsWhileStaleFilesStay(t *testing.T) {
 	inDirectoryWith(t, "d/000000/page", "old", "d/000000/error.log", "old")
 	s := leavingAPage(t, exited(0, 0, "", ""))
 	retry := s.batch()
@@ -78,9 +169,15 @@ func TestARetryTellsOfStaleFiles(t *testing.T) {
 	})
 	_, stderr, _ := s.run("", "retry", "--last")
 	mentions(t, stderr, "were not copied", "ecsctl batch results --output /out:DIRECTORY "+id)
-	_, stderr, _ = s.run("", "retry", "--last", "--output", "/out:d")
-	if mentions(t, stderr, "d/000000/error.log is from an earlier run"); strings.Contains(stderr, "not copied") {
-		t.Errorf("with --output: got %s", stderr)
+	for _, command := range []string{"retry", "results"} {
+		_, stderr, status := s.run("", command, "--last", "--output", "/out:d")
+		if mentions(t, stderr, "d/000000/error.log is from another run", "--replace-results "+id); status != 1 || !exists("d/000000/error.log") {
+			t.Errorf("%s: got status %d, and %s", command, status, visibleFiles())
+		}
+	}
+	_, stderr, status := s.run("", "results", "--output", "/out:d", "--replace-results", id)
+	if status != 0 || visibleFiles() != "d/000000/page" {
+		t.Errorf("got %s with status %d: %s", visibleFiles(), status, stderr)
 	}
 }
 
@@ -89,7 +186,7 @@ func TestAFileThatIsCopiedAgainIsNotStale(t *testing.T) {
 		inDirectoryWith(t)
 		s := leavingAPage(t, exited(0, 0, "", ""))
 		for range 2 {
-			if _, stderr, status := s.run("", "results", "--last", "--output", output); status != 0 || strings.Contains(stderr, "from an earlier run") {
+			if _, stderr, status := s.run("", "results", "--last", "--output", output); status != 0 || strings.Contains(stderr, "another run") {
 				t.Errorf("%s: got %q with status %d", output, stderr, status)
 			}
 		}

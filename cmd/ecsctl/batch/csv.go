@@ -61,6 +61,14 @@ func (s *session) finishTable(ctx context.Context, b *api.Batch) error {
 	return nil
 }
 
+// checkFields fails for a misspelt name in --fields, which only the results can show.
+func (s *session) checkFields() error {
+	if s.table == nil {
+		return nil
+	}
+	return s.table.CheckFields()
+}
+
 // warnOfTable prints the warnings about the rows so far.
 func (s *session) warnOfTable() {
 	if s.table != nil {

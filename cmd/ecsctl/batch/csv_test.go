@@ -54,6 +54,16 @@ func TestChangedCellsAreCountedOrStayOnRequest(t *testing.T) {
 	mentions(t, stderr, "results --csv --reasons --bom 0")
 }
 
+func TestAMisspeltFieldFailsAndAnOptionalOneDoesNot(t *testing.T) {
+	s := newService(t, 1, exited(0, 0, `{"price":1}`, ""))
+	for fields, want := range map[string]int{"prise": 1, "price,error": 0} {
+		_, stderr, status := s.run("", "results", "--last", "--csv", "--fields", fields)
+		if status != want || strings.Contains(stderr, `did you mean "price"?`) != (want == 1) {
+			t.Errorf("%s: got %q with status %d", fields, stderr, status)
+		}
+	}
+}
+
 func TestATableHasTheResultsOfRetries(t *testing.T) {
 	w := newTeam(t)
 	_, stderr := w.ecsctl(1, "sku,u\n1,a!\n2,b\n", "batch run --csv --table - i {u}")
@@ -71,7 +81,7 @@ func TestAKeyDoesNotPrintTheRowsOfAnotherTable(t *testing.T) {
 	w.prints("sku,u"+ofResult+"1,a,exited,0,a\n", "sku,u\n\n1,a\n", command)
 	_, stderr := w.ecsctl(1, "sku,u\n2,a\n", command)
 	mentions(t, stderr, "use another key")
-	_, stderr = w.ecsctl(0, "id,u\n1,a\n", command)
+	_, stderr = w.ecsctl(1, "id,u\n1,a\n", command)
 	mentions(t, stderr, "has not stored the columns")
 }
 

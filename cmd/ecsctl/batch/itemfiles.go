@@ -77,19 +77,6 @@ func parseFileFlag(in *input, value string) (f fileFlag, err error) {
 	return f, err
 }
 
-// warnOfLiteralBraces is for an input of lines. It names the values of --file, and the folders of --output, whose braces
-// look like a placeholder but are a part of a name. Commands of earlier releases may have such names.
-func warnOfLiteralBraces(e *cli.Env, files, folders []string) {
-	for _, value := range files {
-		if f, err := pack.Parse(value); err == nil && strings.Contains(f.Src, "{}") && exists(f.Src) {
-			e.Say("warning: --file sends %s to all items, because that name exists: remove it if {} stands for the line", cli.Cell(f.Src))
-		}
-	}
-	for _, name := range folders {
-		e.Say("warning: --output numbers the results in a directory with the name %s, because only --table has columns: write {} for the line", cli.Cell(name))
-	}
-}
-
 func exists(name string) bool {
 	_, err := os.Lstat(name)
 	return err == nil

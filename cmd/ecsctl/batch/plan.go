@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,7 @@ type plan struct {
 	env         []pattern.Pattern // the NAME=value that vary
 	secrets     []pattern.Pattern // the same for --secret-env
 	files       *itemFiles        // nil unless the items have files of their own
+	doubts      doubts
 }
 
 // newPlan reads the input, and leaves in the template only what all items share.
@@ -39,21 +41,23 @@ func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Templa
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{input: in, placeholder: from.placeholder}
+	p := &plan{input: in, placeholder: from.placeholder, doubts: from.doubts}
 	if in.isTable && in.columns == nil { // an empty file has no columns with which the names could be compared
 		in.used = pattern.Names(words...)
 	}
 	if !in.isTable {
-		warnOfLiteralBraces(e, template.Files(), how.copier.folders.DropColumns())
+		err = p.checkLiteralBraces(template.Files(), how.copier.folders.DropColumns())
 	}
-	err = p.divide(template, command)
+	if err == nil {
+		err = p.divide(template, command)
+	}
 	if err == nil {
 		var shared []string
 		shared, err = p.divideSecrets(e, template.Secrets())
 		template.ShareSecrets(shared)
 	}
 	if err == nil && in.columns != nil {
-		err = p.checkColumns(from.flags, how)
+		err = cmp.Or(p.checkColumns(from.flags, how), p.checkStrayBraces(from.flags))
 	}
 	if err != nil && in.isTable && len(in.used) == 0 {
 		err = fmt.Errorf("%w\n(a table needs a header with the columns' names: if it was not recognized, use --header-line or --separator)", err)
@@ -61,7 +65,6 @@ func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Templa
 	if err != nil {
 		return nil, cli.Exit(cli.ExitUsage, err)
 	}
-	in.warnOfStrayBraces(e, from.flags)
 	return p, nil
 }
 

@@ -51,7 +51,9 @@ func TestDryRunPrintsWhatEachItemWouldRun(t *testing.T) {
 		{"--table a.csv --table b.jsonl -e N={id} -e SECRET=s i echo {x}", "", "N=1 echo $'a\\nb\\x27s'\nN=2.0 echo ''\n"},
 		{"--file {}:/in --output /out:r/{} i wc /in", "a.txt", "wc /in # gets a.txt:/in, leaves r/a.txt\n"},
 		{"--json --output /out:r --entrypoint wc i", "a", `{"index":0,"command":["wc","a"],"outputs":["r/000000/"]}` + "\n"},
-		{"--file odd{}:/in --file a.txt:/{} -e X={} i echo", "a", "echo a\n"},
+		{"--as-is --file odd{}:/in --file a.txt:/{} -e X={} i echo", "a", "echo a\n"},
+		{"--as-is --output /out:run-{1} i echo", "a", "echo a # leaves 'run-{1}/000000/'\n"},
+		{`-e X={"a":{}} i echo`, "a", "echo a\n"},
 		{"--placeholder a --file a.txt:/in i echo a", "b", "echo b\n"},
 		{"--table - --file {id}:/in i echo {x}", "", ""},
 	} {
@@ -61,15 +63,6 @@ func TestDryRunPrintsWhatEachItemWouldRun(t *testing.T) {
 	}
 	if _, err := os.Stat("r"); err == nil {
 		t.Error("a dry run has created the directory of --output")
-	}
-}
-
-func TestBracesInANameWorkAsBeforeAndGetAWarning(t *testing.T) {
-	inDirectoryWith(t, "odd{}", "")
-	for flag, want := range map[string]string{"--file=odd{}:/in": "echo a\n", "--output=/out:run-{1}": "echo a # leaves 'run-{1}/000000/'\n"} {
-		if stdout, stderr, status := dryRun("a", flag, "i", "echo"); stdout != want || status != 0 || !strings.Contains(stderr, "warning: "+flag[:6]) {
-			t.Errorf("%s: got %q with status %d, want %q and a warning: %s", flag, stdout, status, want, stderr)
-		}
 	}
 }
 

@@ -25,6 +25,7 @@ type printing struct {
 	copies                            []string         // the values of --output
 	outputs                           *results.Outputs // parsed from copies
 	copier                            *copier
+	replace, keep                     bool // what happens to the results of other runs
 	flags                             *pflag.FlagSet
 }
 
@@ -34,6 +35,8 @@ func declarePrinting(flags *pflag.FlagSet) *printing {
 	flags.BoolVar(&p.tag, "tag", false, "begin each line of output with the item's input and a tab")
 	flags.BoolVar(&p.unordered, "unordered", false, "print each item when it ends, instead of in the order of the input")
 	flags.BoolVar(&p.progress, "progress", false, "show the progress on stderr (default: if stderr is a terminal and stdout is not a pipe)")
+	flags.BoolVar(&p.replace, "replace-results", false, "delete the results that other runs have left in the folders of --output; your other files stay")
+	flags.BoolVar(&p.keep, "keep-results", false, "copy into the folders of --output although they have results of other runs, and overwrite files of the same name")
 	return p
 }
 
@@ -66,7 +69,7 @@ func (p *printing) declareCopies(flags *pflag.FlagSet) {
 // check refuses values that make no sense, and parses the outputs.
 func (p *printing) check(detach bool) (err error) {
 	p.outputs, err = results.ParseOutputs(p.copies)
-	p.copier = newCopier(p.outputs)
+	p.copier = newCopier(p.outputs, p.replace, p.keep)
 	p.retries = p.retries || p.csv
 	for i, name := range p.table.Fields {
 		p.table.Fields[i] = strings.TrimSpace(name)
@@ -85,6 +88,10 @@ func (p *printing) check(detach bool) (err error) {
 	case len(p.tableSwitches()) > 0 && detach:
 		return cli.Usagef("--detach prints only the batch's id: give %s to `ecsctl batch results --csv` later",
 			p.tableSwitches()[0])
+	case p.replace && p.keep:
+		return cli.Usagef("--replace-results can't be used with --keep-results: choose one")
+	case (p.replace || p.keep) && !p.outputs.Copies():
+		return cli.Usagef("--replace-results and --keep-results need --output PATH:LOCAL")
 	case p.skip < 0:
 		return cli.Usagef("--skip must not be negative")
 	case p.outputs.WantsStdout():
@@ -174,6 +181,12 @@ func (p *printing) words() (words []string) {
 		if strings.Contains(value, ":") {
 			words = append(words, "--output", value)
 		}
+	}
+	if p.replace {
+		words = append(words, "--replace-results")
+	}
+	if p.keep {
+		words = append(words, "--keep-results")
 	}
 	return words
 }

@@ -57,10 +57,10 @@ A NAME stands for the newest run of that name, and implies --retries, as --csv d
 		if err := how.copier.checkResults(ctx, client, b); err != nil {
 			return err
 		}
-		if how.skip == 0 && b.RetryOf == "" {
-			how.copier.warnOfEarlierResults(e.Console)
-		}
 		if err := how.copier.folders.Create(); err != nil {
+			return err
+		}
+		if err := how.copier.folders.Begin(b.ID); err != nil {
 			return err
 		}
 		return s.follow(ctx, b)

@@ -1,8 +1,10 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -19,8 +21,8 @@ func runCommand(e *cli.Env) *cobra.Command {
 		Use:   "run [flags] IMAGE [COMMAND [ARGUMENT...]]",
 		Short: "Run a command once for each line of a file or row of a table, and print the output in that order",
 		Long: `Run a command in a new container for each line of the input. The line becomes the last
-argument, or replaces {} wherever that stands in the command. No shell reads it. To use
-the line in a shell script, pass it as an argument: sh -c 'wget -O- "$1"' sh {}
+argument, or replaces {} wherever that stands in the command. Nothing runs if a script
+would interpret a line, so pass the line as an argument: sh -c 'wget -O- "$1"' sh {}
 
 The input may have up to a million lines, in UTF-8 or in UTF-16 with a byte-order mark.
 Lines may end with LF, CRLF or CR. Those with only white space are left out, and all
@@ -68,8 +70,8 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	flags.BoolVar(&r.dryRun, "dry-run", false, "check the input and the files, and print each item's command instead of running it; needs no cluster")
 	run.GroupFlags(c,
 		run.FlagGroup{Title: "Common Flags", Names: "input table name parallel rate env secret secret-env file output network allow-host memory cpus timeout detach dry-run"},
-		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line"},
-		run.FlagGroup{Title: "Printing Flags", Names: "csv fields exact-cells reasons bom json tag unordered progress"})
+		run.FlagGroup{Title: "Input Flags", Names: "null placeholder separator header-line as-is"},
+		run.FlagGroup{Title: "Printing Flags", Names: "csv fields exact-cells reasons bom json tag unordered progress replace-results keep-results"})
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if err := r.template.Schedule().Check(); err != nil {
 			return cli.Exit(cli.ExitUsage, err)
@@ -119,8 +121,8 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	if p.count() == 0 {
 		return r.runNothing(ctx, client, p, request, args)
 	}
-	if warning := p.misplaced(&request.Task); warning != "" {
-		r.Say("warning: %s", cli.Printable(warning))
+	if err := cmp.Or(p.checkScripts(r.Console, &request.Task), p.checkPlaceholders(&request.Task)); err != nil {
+		return cli.Exit(cli.ExitUsage, err)
 	}
 	if err := p.checkSizes(); err != nil {
 		return err
@@ -134,7 +136,9 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 			return err
 		}
 	}
-	r.how.copier.warnOfEarlierResults(r.Console)
+	if err := r.how.copier.checkNewBatch(ctx, client, key); err != nil {
+		return err
+	}
 	if r.dryRun {
 		return p.printPreviews(r.Stdout, &request.Task, r.how)
 	}
@@ -144,7 +148,7 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	return start(ctx, r.Env, client, r.how, r.template.Detach(), key, uploads{r.template.LaterFiles(), p.files}, func(ctx context.Context) (*api.Batch, error) {
 		b, err := p.submit(ctx, client, request, key)
 		if err == nil && request.Columns != nil && !slices.Equal(b.Columns, request.Columns) {
-			r.Say("warning: --key continues batch %s, which has not stored the columns of this table: use another key to store them", b.ID)
+			return nil, fmt.Errorf("--key names batch %s, which has not stored the columns of this table: use another key", b.ID)
 		}
 		return b, err
 	})
@@ -159,6 +163,9 @@ func (r *runner) runNothing(ctx context.Context, client *api.Client, p *plan, re
 	}
 	if len(r.source.tables) == 0 && slices.ContainsFunc(args, namesAFile) {
 		return cli.Usagef("the input has no items: write --input FILE or --table FILE before the image, because everything after it is the command")
+	}
+	if err := r.how.copier.checkNewBatch(ctx, client, ""); err != nil {
+		return err
 	}
 	if !r.dryRun {
 		if r.template.Schedule().Given() {

@@ -122,28 +122,6 @@ func TestRefusalsNameFlagsAndLines(t *testing.T) {
 	}
 }
 
-func TestAMisplacedLineGetsAWarning(t *testing.T) {
-	for command, want := range map[string]string{
-		`busybox:1|/bin/sh|-ec|echo {}|sh|{}`:     "a part of the script",
-		`busybox:1|bash|-euo|pipefail|-c|echo {}`: "a part of the script",
-		`--entrypoint|sh|busybox:1|-c|echo {}`:    "a part of the script",
-		`busybox:1|sh|-c|echo "$1"`:               "does not get the line as $1",
-		`busybox:1|sh|-c|echo "$1"|{}`:            "does not get the line as $1",
-		`busybox:1|convert|{}|{.}.png`:            "{.} stays as it is",
-		`busybox:1|sh|-c|echo ${#}|sh`:            "",
-		`-e|URL={}|busybox:1|crawl`:               "stays as it is in a variable",
-		`busybox:1|sh|-c|echo "$1"|sh|{}`:         "",
-		`busybox:1|sh|-c|echo "$0"`:               "",
-		`busybox:1|sh|-c`:                         "",
-		`busybox:1|wc|-c|{}.txt`:                  "",
-	} {
-		_, stderr, _ := newService(t, 1).run("a\n", append([]string{"run", "-d"}, strings.Split(command, "|")...)...)
-		if !strings.Contains(stderr, want) || want == "" && stderr != "" {
-			t.Errorf("%s: got %q, want %q", command, stderr, want)
-		}
-	}
-}
-
 func TestAForgottenInputIsNoSuccess(t *testing.T) {
 	s := newService(t, 0)
 	_, stderr, status := s.run("", "run", "busybox:1", "crawl", "--input", "urls.txt")

@@ -44,9 +44,10 @@ func (p *plan) divideSecrets(e *cli.Env, all []string) (shared []string, err err
 }
 
 // checkSecret looks for mistakes that would show a secret, or give the items a wrong one. Braces that name no column may be
-// a part of the secret, so it refuses them only if the mistake is certain.
+// a part of the secret, so the user can insist on them unless the mistake is certain.
 func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string, err error) {
-	const noColumn = "its braces name no column of a --table, so all items get them as they are"
+	const noColumn = "its braces name no column of a --table, so all items would get them as they are: check the spelling"
+	doubt := ""
 	const literal = "if the braces are a part of the secret, export the variable and give --secret-env only its name"
 	if p.count() == 0 {
 		return "", nil
@@ -65,23 +66,33 @@ func (p *plan) checkSecret(value string, parsed pattern.Pattern) (warning string
 				warning = fmt.Sprintf("{%s} is empty in %s, which is an item like every row", name, r)
 			}
 		case !p.isTable && whole && name == "" && p.appends:
-			warning = "{} stays as it is, and each line becomes an argument, which is not secret; for secrets, use --table and {column}"
+			doubt = "{} would stay as it is, and each line becomes an argument, which is not secret: use --table and {column}"
 		case !whole || !pattern.LikeAName(name):
-			if warning == "" && p.hasStrayBraces(value) {
-				warning = noColumn
+			if p.hasStrayBraces(value) {
+				doubt = noColumn
 			}
 		case !p.isTable && strings.Contains(strings.ToLower(p.record(0).Line), strings.ToLower(name)):
 			return "", errors.New("the input seems to be a table, whose whole lines would become arguments, which are not secret: read it with --table; " + literal)
 		case p.isTable && text.Similar(name, p.columns) != "":
 			return "", fmt.Errorf("there is no such column: did you mean {%s}? Or, %s", text.Similar(name, p.columns), literal)
 		default:
-			warning = noColumn
+			doubt = noColumn
 		}
 	}
 	if p.isTable && p.stored != nil && pattern.Stray(value, p.used, p.columns) != "" {
 		return "", errors.New("its braces name no column, so --csv would store and print the column that you meant: check the spelling, or, " + literal)
 	}
+	if doubt != "" {
+		return warning, p.doubts.refuse(doubt)
+	}
 	return warning, nil
+}
+
+// hasStrayBraces reports whether a secret has braces that may be meant as a column. A mere word in braces does not
+// count, because passwords have those.
+func (in *input) hasStrayBraces(secret string) bool {
+	name := strings.Trim(pattern.Stray(secret, in.used, in.columns), "{}")
+	return in.isTable && name != "" && (!pattern.LikeAName(name) || text.Similar(name, in.columns) != "")
 }
 
 // isShown reports whether a column is also used outside of --secret-env, in whatever spelling.

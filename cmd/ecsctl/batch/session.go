@@ -57,8 +57,8 @@ func (s *session) follow(ctx context.Context, b *api.Batch) error {
 	if err != nil {
 		return s.brokeOff(ctx, b, err)
 	}
-	s.warnOfStaleFiles(b)
-	if err := s.report.conclude(ctx, b); err != nil {
+	s.sayIfNotCopied(b)
+	if err := cmp.Or(s.checkFields(), s.checkUnmixed(b), s.report.conclude(ctx, b)); err != nil {
 		return err
 	}
 	if s.showsProgress() {

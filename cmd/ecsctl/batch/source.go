@@ -26,6 +26,7 @@ import (
 type source struct {
 	inputs, tables []string
 	null           bool
+	doubts         doubts
 	placeholder    string
 	format         table.Options
 	flags          *pflag.FlagSet
@@ -40,6 +41,7 @@ func declareSource(flags *pflag.FlagSet) *source {
 	flags.StringArrayVar(&s.tables, "table", nil, "CSV, TSV or JSON Lines `FILE` with a row for each item, whose cells replace {column}; several are read in turn; - is stdin")
 	flags.StringVar(&s.format.Separator, "separator", "", "`CHARACTER` between the cells of --table, or the word tab (default: the comma, semicolon, tab or | that the header has)")
 	flags.IntVar(&s.format.HeaderLine, "header-line", 0, "`NUMBER` of the line of --table that has the columns' names (default: the first with the names that you use)")
+	flags.BoolVar(&s.doubts.accepted, "as-is", false, "accept rows and braces that look like a mistake, such as a row of totals or {.}, and use them as they are")
 	return s
 }
 
@@ -128,7 +130,8 @@ func (s *source) readFile(ctx context.Context, e *cli.Env, name string, in *inpu
 func (s *source) addLines(in *input, file string, from io.Reader) (warnings []string, err error) {
 	var beginning []string
 	padded := 0
-	err = scanLines(from, s.null, func(l line) error {
+	var last lastByte
+	err = scanLines(io.TeeReader(from, &last), s.null, func(l line) error {
 		if len(beginning) < 20 {
 			beginning = append(beginning, l.text)
 		}
@@ -141,18 +144,44 @@ func (s *source) addLines(in *input, file string, from io.Reader) (warnings []st
 		return nil, err
 	}
 	if s.null {
-		if len(beginning) == 1 && strings.HasSuffix(beginning[0], "\n") {
-			warnings = append(warnings, "the whole input is one item, because --null does not split it at line breaks")
+		if len(beginning) == 1 && last == '\n' {
+			return nil, s.doubts.refuse("the whole input would be one item, because it has line breaks and no NUL byte: leave out --null")
 		}
-		return warnings, nil
+		return nil, nil
 	}
 	if padded > 0 {
 		warnings = append(warnings, fmt.Sprintf("line %d begins or ends with white space, which stays in the argument, as it does for all lines", padded))
 	}
-	if slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(file))) || table.Resembles(strings.Join(beginning, "\n")+"\n") {
-		warnings = append(warnings, "the input looks like a table, but each whole line becomes an item; with --table, {column} stands for a cell of each row")
+	if len(beginning) == 0 {
+		return warnings, nil
+	}
+	const asTable = "with --table, {column} stands for a cell of each row"
+	resembles, sure := table.Resembles(strings.Join(beginning, "\n") + "\n")
+	hasExtension := slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(file)))
+	if sure || resembles && hasExtension || namesAColumn(beginning[0], s.format.Wanted) {
+		return warnings, s.doubts.refuse("it looks like a table, but each whole line would be an item, also the first: " + asTable)
+	}
+	if resembles || hasExtension {
+		warnings = append(warnings, "each whole line becomes an item; "+asTable)
 	}
 	return warnings, nil
+}
+
+// lastByte is a writer that keeps only that.
+type lastByte byte
+
+// Write implements io.Writer.
+func (b *lastByte) Write(p []byte) (int, error) {
+	if len(p) > 0 {
+		*b = lastByte(p[len(p)-1])
+	}
+	return len(p), nil
+}
+
+// namesAColumn reports whether one of the names stands in a line as it would in a header, or in an object of JSON.
+func namesAColumn(line string, names []string) bool {
+	cells := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(",;|\t\"", r) })
+	return slices.ContainsFunc(names, func(name string) bool { return pattern.LikeAName(name) && table.Match(cells, name) != nil })
 }
 
 func isPadded(value string) bool { return value != strings.TrimSpace(value) }
@@ -181,6 +210,9 @@ func (s *source) addRows(in *input, file string, from io.Reader) (warnings []str
 		in.columns, in.used, in.shown = t.Columns, t.Found, s.countShown(t.Found)
 	case !slices.Equal(t.Found, in.used):
 		return nil, fmt.Errorf("every table needs all columns that you use, but this one has %s, and the first one has %s", pattern.List(t.Columns), pattern.List(in.columns))
+	}
+	if len(t.Doubts) > 0 && !s.doubts.accepted {
+		return nil, s.doubts.refuse(t.Doubts[0])
 	}
 	if in.stored != nil { // a table without rows has columns too
 		_, err = in.stored.arrange(t.Header, nil)

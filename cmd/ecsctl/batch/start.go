@@ -37,6 +37,9 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 		return err
 	}
 	accepted <- b.ID
+	if err := how.copier.folders.Begin(b.ID); err != nil { // only now, so that a refused batch deletes nothing
+		return s.brokeOff(ctx, b, err)
+	}
 	if b.Warning != "" {
 		s.screen.say("warning: %s", cli.Printable(b.Warning))
 	}

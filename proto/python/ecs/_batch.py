@@ -23,6 +23,7 @@ from ._owning import owning
 from ._pace import pace_members
 from ._pack import Archive
 from ._result import Result
+from ._runs import run_of
 from ._transport import HOLD, Transport, deadline_in, key_header, pace, path
 
 if TYPE_CHECKING:
@@ -155,7 +156,7 @@ class Batch:
 
     def results(
         self, *, ordered: bool = True, unsuccessful: bool = False, after: int = 0, retries: bool | None = None,
-        download: Mapping[str, LocalPath] | None = None,
+        download: Mapping[str, LocalPath] | None = None, replace_results: bool = False, keep_results: bool = False,
     ) -> Generator[Result, None, None]:
         """Yield one result for each item, in the order of the inputs.
 
@@ -165,12 +166,14 @@ class Batch:
 
         `retries=True` waits for the batch's retries, and yields the newest successful result of each item. If an item
         has never succeeded, you get its newest result. This is the default for a batch that was found by its name.
-        `download` saves files as in `Client.map`.
+        `download`, `replace_results` and `keep_results` are as in `Client.map`.
         """
         if ordered and after:
             raise ValueError("after counts the results in the order of their ends, so it needs ordered=False")
-        folders, merges = Folders(download), bool(self._name) if retries is None else retries
+        folders = Folders(download, replace_results, keep_results)
+        merges = bool(self._name) if retries is None else retries
         self._run(current=True)
+        folders.admit(lambda: run_of(self._transport, self.id))
         if self._outdates_files and not download and not unsuccessful and self.id not in _downloaded:
             warnings.warn(
                 f"the files of the retry {self.id} are not saved, so the local ones are still those of the earlier "
@@ -178,6 +181,7 @@ class Batch:
             )
 
         def results() -> Generator[Result, None, None]:
+            folders.begin(self.id)
             yield from self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=merges)
             folders.check(self.id)
 

@@ -23,6 +23,7 @@ from ._options import (
 from ._owning import owning
 from ._pack import Archive
 from ._result import Result
+from ._runs import Run
 from ._sandbox import Sandbox
 from ._schedule import Schedule, ScheduleStatus, schedule_status
 from ._stored_secrets import Secret, request_to_store, secret_of, secret_path
@@ -207,6 +208,8 @@ class Client:
         parallel: int | None = None,
         placeholder: str = "{}",
         download: Mapping[str, LocalPath] | None = None,
+        replace_results: bool = False,
+        keep_results: bool = False,
         idempotency_key: str | None = None,
         **options: Unpack[BatchOptions],
     ) -> Generator[Result, None, None]:
@@ -215,10 +218,9 @@ class Client:
         **Inputs.** Each input becomes one item of the batch. The input replaces every `placeholder` in the command, or
         is appended to a command that has no placeholder. `placeholder=""` turns the replacement off. An item without
         arguments runs the command unchanged. If `inputs` is an open file, each line that is not blank is an input,
-        without its line ending. An item may have up to 256 KiB, not counting its files. You get a warning if an input
-        could run as code or would become a shell's `$0`. You also get a warning about braces that are not replaced,
-        such as `{}` in `env` or GNU parallel's `{.}`. At most `parallel` items are queued or running as tasks at the
-        same time.
+        without its line ending. An item may have up to 256 KiB, not counting its files.
+        The call raises ValueError if the placeholder stands inside a script that would interpret an input, or if an
+        input would become a shell's `$0`. At most `parallel` items are queued or running as tasks at the same time.
 
         **Tables.** If the inputs are dictionaries, each dictionary is a row of a table. In the command, `env`, `files`
         and `download`, `{column}` is replaced by the row's value for that column. Only the columns that you use are
@@ -249,8 +251,9 @@ class Client:
         stands for the input, even if you have set another `placeholder`. A download always stays inside the directory
         that precedes the first braces. To ensure this, a leading `/` or `../` of the input is dropped, and a URL
         becomes a single file name. If the local path has no braces, the items get the directories `000000`, `000001`
-        and so on. Equal or nested destinations raise ValueError before anything runs, and an existing destination
-        causes a warning. If files of a successful item are missing, the loop raises FilesIncomplete at its end.
+        and so on. Equal or nested destinations raise ValueError before anything runs. Results of another run in the
+        folder raise FileExistsError, unless `replace_results` deletes them or `keep_results` accepts them. If files of
+        a successful item are missing, the loop raises FilesIncomplete at its end.
 
         **Order.** Results come in the order of the inputs, or with `ordered=False` as the items end. Results that
         arrive before their turn wait in a temporary file, which takes at most twice their size plus 16 MiB. The first
@@ -263,10 +266,13 @@ class Client:
         `close()`. The batch is not cancelled if you leave the loop at a result whose output or files were unreachable,
         even if you have caught that error. To end the batch in that case, call `client.batch(error.batch).cancel()`.
         """
-        folders = Folders(download)
+        folders = Folders(download, replace_results, keep_results)
         with contextlib.closing(Submission(image, command, parallel, options, folders)) as submission:
             items = submission.read(inputs, placeholder)
             batch = submission.send(self._transport, idempotency_key) if items or options.get("name") else None
+        if batch is None:  # an earlier run's results must not pass for those of this empty one
+            folders.admit(Run)
+            folders.begin("")
         return owned_results(batch, items, ordered, folders, keep=idempotency_key is not None)
 
     def submit_batch(
@@ -296,6 +302,8 @@ class Client:
         parallel: int | None = None,
         placeholder: str = "{}",
         download: Mapping[str, LocalPath] | None = None,
+        replace_results: bool = False,
+        keep_results: bool = False,
         idempotency_key: str | None = None,
         **options: Unpack[BatchOptions],
     ) -> list[PlannedItem]:
@@ -304,9 +312,12 @@ class Client:
         The call sends no request to the cluster.
         """
         items: list[PlannedItem] = []
-        with contextlib.closing(Submission(image, command, parallel, options, Folders(download))) as submission:
+        folders = Folders(download, replace_results, keep_results)
+        with contextlib.closing(Submission(image, command, parallel, options, folders)) as submission:
             if submission.read(inputs, placeholder, items.append):
                 submission.check_files()
+        if idempotency_key is None:  # only the cluster knows which batch a key continues
+            folders.admit(Run)
         return items
 
     def batch(self, id: str) -> Batch:

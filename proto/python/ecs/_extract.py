@@ -36,15 +36,18 @@ def beside(to: str) -> str:
     return directory or "."
 
 
-def extract(source: Source, path: str, to: str, below: str = "") -> list[str]:
+def extract(source: Source, path: str, to: str, below: str = "", arrived: list[str] | None = None) -> list[str]:
     """Copy the file `path`, or the contents of that directory, to `to`. Return a line for all that was left out.
 
     The names in the tar are relative to the directory `below`. The files wait beside their destination, so
-    that each is written once, and none is replaced before all of the tar was checked.
+    that each is written once, and none is replaced before all of the tar was checked. `arrived` gets the local paths.
     """
     with tempfile.TemporaryDirectory(prefix=".ecs-", dir=beside(to)) as directory:
         stage = _Stage(directory, source, parts_of(path), below)
-        return _place(stage, path, to)
+        problems = _place(stage, path, to)
+        if arrived is not None:
+            arrived += stage.arrived
+        return problems
 
 
 class _Stage:
@@ -52,6 +55,7 @@ class _Stage:
 
     def __init__(self, directory: str, source: Source, top: list[str], below: str) -> None:
         self._directory = directory
+        self.arrived: list[str] = []  # the local paths of the members that were placed
 
         def keep(member: tarfile.TarInfo, content: Iterator[bytes]) -> None:
             if below:  # absolute links are resolved against the whole paths in the container
@@ -95,6 +99,7 @@ def _place(stage: _Stage, path: str, to: str) -> list[str]:
         return _Tree(stage, top[:-1], os.path.dirname(to) or ".").fill([(members[0][0], [os.path.basename(to)])])
     if os.path.islink(to):  # an earlier task may have left it
         return [f"{to} is a link; write '{to}/' if the files are meant to go where it leads"]
+    stage.arrived.append(os.path.realpath(to))
     return _Tree(stage, top, to).fill([(member, parts) for member, parts in members if parts])
 
 
@@ -116,6 +121,7 @@ class _Tree:
         for member, parts in sorted(members, key=lambda entry: entry[0].issym()):  # links come last
             try:
                 self._add(member, parts)
+                self._stage.arrived.append(os.path.join(self._root, *parts))
             except (OSError, ValueError, OverflowError) as error:
                 problems.append(f"{'/' + member.name!r} was not copied: {error}")
         # A link that looks harmless may still lead out through one that was in the destination before.

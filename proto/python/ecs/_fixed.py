@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from ._pattern import for_secret, warn_about_strays
+from ._mistakes import Mistakes
+from ._pattern import for_secret
 
 
-def refuse_columns(request: Mapping[str, Any], columns: Collection[str] | None) -> None:
+def refuse_columns(request: Mapping[str, Any], columns: Collection[str] | None, mistakes: Mistakes) -> None:
     """Raise ValueError if a member of a request names a column where no cell replaces it."""
     if not columns:
         return
@@ -19,9 +20,9 @@ def refuse_columns(request: Mapping[str, Any], columns: Collection[str] | None) 
                 f"{option} is the same for all items: {{{names[0]}}} can stand only in the command, the values of env "
                 "and secret_env, the paths in files, and download" + (remedy if option == "stdin" else "")
             )
-        # A warning quotes the text, which must not be a password. Several lines are probably a script.
+        # The error quotes the text, which must not be a password. Several lines are probably a script.
         if not option.endswith(("secret", "password")) and "\n" not in text.strip():
-            warn_about_strays(text, columns)
+            mistakes.check_strays(text, columns)
 
 
 def _fixed_texts(request: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -10,13 +10,15 @@ import tempfile
 import unicodedata
 import urllib.parse
 import warnings
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from ._errors import FilesIncomplete, OutputLost
 from ._extract import check_names
 from ._options import LocalPath
 from ._pattern import Pattern, find_column, listed
+from ._record import NAME, Entry, Record
 from ._result import Result
+from ._runs import Contents, Run
 
 _PLACE = re.compile(r"\{([^{}]*)\}")
 _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]+://")
@@ -26,7 +28,9 @@ _OTHER_NAMES = "name the results after something else, or leave out the braces t
 class Folders:
     """The argument `download` of one call. It keeps the files of each item apart from those of the others."""
 
-    def __init__(self, download: Mapping[str, LocalPath] | None) -> None:
+    def __init__(self, download: Mapping[str, LocalPath] | None, replace: bool = False, keep: bool = False) -> None:
+        if replace and keep or (replace or keep) and not download:
+            raise ValueError("replace_results and keep_results need download, and exclude each other")
         if download is not None and not isinstance(download, Mapping):
             raise TypeError('download: expected a dictionary such as {"/out": "results/{}"}')
         for path in download or ():
@@ -41,15 +45,41 @@ class Folders:
         self._owners: dict[str, int] = {}  # the item to which each place belongs
         self._inside: dict[str, set[int]] = {}  # up to two of the items that have places below each directory
         self._problems: list[str] = []
-        self._warned = False
+        self._replace, self._keep = replace, keep
+        self._taken: dict[str, list[str]] = {path: [] for path in self.paths}  # the named places that exist already
+        self._contents: dict[str, Contents] = {}  # for each path; set by `admit`
+        self._run, self._batch = Run(), ""
+        self._mixed = ""  # the first file that an earlier run of an item has left among its new ones
 
     def places(self, index: int, name: str, cells: Mapping[str, str]) -> dict[str, str]:
         """Return where each path of an item goes, and reserve these places. It may be called again for an item."""
         places = {path: folder.place(index, name, cells) for path, folder in self._folders.items()}
         if any(folder.below.names for folder in self._folders.values()):  # numbers can't collide
-            for place in places.values():
+            for path, place in places.items():
                 self._reserve(index, place)
+                if not self._contents and self._folders[path].below.names and os.path.lexists(place):
+                    self._taken[path].append(place)
         return places
+
+    def admit(self, find_run: Callable[[], Run]) -> None:
+        """Raise FileExistsError if a folder has results of another run than the one that `find_run` returns.
+
+        For a new batch, `places` must have been called for all items. Nothing is changed.
+        """
+        records = {base: Record(base) for base in {folder.base for folder in self._folders.values()}}
+        for path, folder in self._folders.items():
+            self._contents[path] = Contents(records[folder.base], folder.below, self._taken[path])
+        if not self._keep and any(contents.is_used for contents in self._contents.values()):
+            self._run = find_run()
+            for contents in self._contents.values():
+                contents.admit(self._run, self._replace)
+
+    def begin(self, batch: str) -> None:
+        """Name the batch whose files will be saved, and delete the results of other runs if the caller wants that."""
+        self._batch = batch
+        self._run.batches.add(batch)
+        for contents in self._contents.values() if self._replace else ():
+            contents.record.forget(contents.others(self._run))
 
     def create(self) -> None:
         """Make the directories, or raise OSError if nothing can be written there."""
@@ -60,9 +90,30 @@ class Folders:
     def save(self, result: Result) -> None:
         """Save the files of an item. Those that are missing do not keep the other items from being saved."""
         places = self.places(result.index, result.name, result.cells)
-        if not self._warned and (taken := next(filter(os.path.lexists, places.values()), None)):
-            self._warned = True
-            warnings.warn(f"{taken!r} exists already, so files of an earlier run may be mixed with the new ones")
+        names = {path: self._contents[path].record.name(place) for path, place in places.items()}
+        earlier = {path: self._contents[path].record.left(name) for path, name in names.items()}
+        arrived: list[str] = []
+        is_whole, problems = False, len(self._problems)
+        try:
+            self._download(result, places, arrived)
+            is_whole = len(self._problems) == problems
+        finally:
+            for path, contents in self._contents.items():
+                entry = contents.entry(names[path], result.record.get("task", ""), arrived, earlier[path])
+                self._note(contents.record, entry, is_whole)
+
+    def _note(self, record: Record, entry: Entry, is_whole: bool) -> None:
+        if self._replace and is_whole:
+            record.remove(entry.stale)
+        entry.batch, entry.stale = self._batch, list(filter(record.has, entry.stale))
+        if entry.files or entry.stale:
+            record.add(entry)
+        if is_whole and not self._mixed:
+            self._mixed = record.first_file(entry.stale)
+            if self._mixed and not self._keep:  # zip never reaches the end of the results
+                warnings.warn(f"{self._mixed!r} is from another run, and lies among the new results")
+
+    def _download(self, result: Result, places: Mapping[str, str], arrived: list[str]) -> None:
         saved: dict[str, str] = {}
         for path, place in places.items():
             try:
@@ -71,7 +122,7 @@ class Folders:
                         f"{path} was not saved, because it would replace {saved[place]} as {place!r}: "
                         "end the local paths with /"
                     )
-                result.download(path, place)
+                result._extract(path, place, arrived)
                 saved[place] = path
             # A task can leave a file where a directory is needed, which must not cancel the other items.
             except (FilesIncomplete, OutputLost, FileExistsError, NotADirectoryError) as error:
@@ -81,7 +132,13 @@ class Folders:
                     self._problems.append(str(error))
 
     def check(self, batch: str) -> None:
-        """Raise FilesIncomplete if files of items that have succeeded were not saved."""
+        """Raise FilesIncomplete if files of items that have succeeded were not saved, or runs are mixed."""
+        mixed = [self._mixed, *(contents.intruder(self._run) for contents in self._contents.values())]
+        if any(mixed) and not self._keep:
+            self._problems.append(
+                f"{max(mixed)!r} is from another run, and lies among the new results: to delete such files, "
+                f"loop over client.batch({batch!r}).results(retries=True, download=..., replace_results=True)"
+            )
         if self._problems:
             more = f"; and {len(self._problems) - 1} more downloads are incomplete" if self._problems[1:] else ""
             error = FilesIncomplete(self._problems[0] + more, self._problems)
@@ -129,7 +186,8 @@ class _Folder:
                 below = below[:-1]
         place = self.base
         for element in below.split("/"):
-            if element in ("", ".") or "\0" in element or len(os.fsencode(element)) > 255 or len(below) > 1024:
+            is_too_long = len(os.fsencode(element)) > 255 or len(below) > 1024
+            if element in ("", ".") or "\0" in element or is_too_long or below.lower().partition("/")[0] == NAME:
                 raise ValueError(f"download: {name[:80]!r} gives no possible name for a file: {_OTHER_NAMES}")
             check_names([element])
             if os.path.islink(place := os.path.join(place, element)):  # an earlier task may have left it

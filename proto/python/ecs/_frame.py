@@ -6,6 +6,7 @@ import warnings
 from collections.abc import Iterator
 from typing import Any
 
+from ._mistakes import Mistakes
 from ._pattern import for_secret
 from ._table import numbered
 
@@ -31,7 +32,7 @@ class Frame:
             yield dict(zip(self.fieldnames, cells))
 
 
-def as_rows(inputs: Any, task: dict[str, Any]) -> Any:
+def as_rows(inputs: Any, task: dict[str, Any], mistakes: Mistakes) -> Any:
     """Return a Frame for a DataFrame, and other inputs as they are."""
     if not hasattr(inputs, "iloc"):
         return inputs
@@ -40,7 +41,7 @@ def as_rows(inputs: Any, task: dict[str, Any]) -> Any:
     words = " ".join(word for option in ("command", "env", "secret_env") for word in task.get(option, ()))
     # The braces may be an f-string that reads the argument, so they cannot make a table of the Series.
     if isinstance(inputs.name, str) and (names := for_secret(words, [inputs.name]).names):
-        warnings.warn(f"{{{names[0]}}} stays as it is, because a Series has no columns: pass series.to_frame()")
+        mistakes.refuse(f"{{{names[0]}}} would stay as it is, because a Series has no columns: pass series.to_frame()")
     return inputs
 
 

@@ -14,6 +14,9 @@ _FOREIGN = ("%", "#", "@", "^", r"\p")
 _LIKE_CODE = re.compile(r"""(?a)["`;=\\\n]|\+\+|\$\w|\.\.|(^|[\s:(])(\.[A-Za-z_\[]|')|^[^:]*,|,[^,:]*:|^%.*%$""")
 # This may be a heading, but is more likely code if it stands in a script.
 _LIKE_AN_EXPRESSION = re.compile(r"(?a)[:!|<>*+]|\w[(\[]")
+# A name with a conversion or a format of Python, or with a format of a date.
+_FORMATTED = re.compile(r"(?a)([^:!]+)(![rsa]|(![rsa])?:(%.+|(.?[<>^=])?[+-]?#?\d*[,_]?(\.\d+)?[bdeEfFgGnosxX%]?))")
+_LIKE_AN_OBJECT = re.compile(r"^ .* $|: ")  # of JavaScript or jq
 
 
 def like_a_name(name: str) -> bool:
@@ -24,7 +27,13 @@ def like_a_name(name: str) -> bool:
 def seems_a_column(name: str, before: str, columns: Collection[str]) -> bool:
     """Report whether a name in braces, which follow the text `before`, was probably meant as a column."""
     is_a_name = not before.endswith(_FOREIGN) and like_a_name(name)
-    return not _LIKE_AWK.match(name) and (is_a_name or resembles(name, columns, 80))
+    return not _LIKE_AWK.match(name) and (is_a_name or resembles(name, columns, 80) or has_format(name, columns))
+
+
+def has_format(name: str, columns: Collection[str]) -> bool:
+    """Report whether a name is a column with a format, as in {id:03d}."""
+    found = _FORMATTED.fullmatch(name)
+    return found is not None and found[1].lower() in map(str.lower, columns)
 
 
 def is_stray(found: re.Match[str], in_script: bool, columns: Collection[str]) -> bool:
@@ -36,6 +45,8 @@ def is_stray(found: re.Match[str], in_script: bool, columns: Collection[str]) ->
         is_a_count = name.isdecimal() and found[0] != found.string
         return not seems_a_column(name, "", columns) and (is_a_count or resembles(name, columns, 50))
     if _LIKE_CODE.search(name) or not any(map(str.isalpha, name)):
+        return False
+    if in_script and _LIKE_AN_OBJECT.search(name) and not resembles(name.strip(), columns, 50):
         return False
     if resembles(name, columns, 50) or re.split(r"[:!|\[]", name)[0].rstrip().lower() in map(str.lower, columns):
         return True

@@ -7,12 +7,15 @@ import dataclasses
 import json
 import numbers
 import os
+import re
 import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Union
 
 from ._frame import Frame
+from ._mistakes import Mistakes
 from ._options import Argument, Files
+from ._pattern import find_column, likely_columns
 from ._table import Row, Table, resembles_a_table
 
 _SAMPLED_LINES = 20
@@ -39,7 +42,7 @@ Input = Union[Argument, Sequence[Argument], Mapping[Any, object], Item]
 """One input of a batch, which is a single argument, a list of arguments, a row of a table, or an Item."""
 
 
-def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
+def each_input(inputs: Iterable[Input], command: Sequence[str], mistakes: Mistakes) -> Iterator[Input]:
     """Yield the inputs. Those of an open file are its lines without their ends, except for the blank ones."""
     if hasattr(inputs, "__anext__") or hasattr(inputs, "__aiter__") and not hasattr(inputs, "__iter__"):
         raise TypeError("inputs: a batch needs all of them before it starts, so pass [x async for x in inputs]")
@@ -49,7 +52,7 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
             "for a file, pass open(path) or ecs.read_table(path)"
         )
     if _is_frame(inputs):
-        warnings.warn('the inputs are the columns of the data frame; for its rows, pass them as dictionaries')
+        mistakes.refuse("the inputs would be the columns of the data frame: for its rows, pass them as dictionaries")
     is_file, count, unstripped = hasattr(inputs, "readline"), 0, 0
     sample: list[str] = []
     for count, value in enumerate(_as_written(inputs) if isinstance(inputs, csv.DictReader) else inputs, 1):
@@ -59,14 +62,26 @@ def each_input(inputs: Iterable[Input]) -> Iterator[Input]:
             if is_file and len(sample) < _SAMPLED_LINES:
                 sample.append(value + "\n")
             unstripped += value.endswith("\n") and value.count("\n") == 1
+        elif isinstance(value, Row) and value.doubt:
+            mistakes.refuse(f"line {value.line} {value.doubt}: remove it from the file or from the rows")
         yield value
-    if sample and (str(getattr(inputs, "name", "")).lower().endswith((".csv", ".tsv")) or resembles_a_table(sample)):
-        warnings.warn(
-            "the file looks like a table, but each whole line becomes an input; "
-            "with ecs.read_table(path), {column} stands for a cell of each row"
-        )
+    if sample:
+        _check_lines(sample, str(getattr(inputs, "name", "")), command, mistakes)
     if unstripped >= max(1, count - 1):  # the last line of a file may have no end
-        warnings.warn("the inputs end in line breaks, which the program gets too; to drop them, pass the open file")
+        mistakes.refuse("the inputs end in line breaks, which the program would get: to drop them, pass the open file")
+
+
+def _check_lines(lines: list[str], file: str, command: Sequence[str], mistakes: Mistakes) -> None:
+    """Refuse the first lines of a file if they are those of a table."""
+    as_table = "with ecs.read_table(path), {column} stands for a cell of each row"
+    resembles, sure = resembles_a_table(lines)
+    has_extension = file.lower().endswith((".csv", ".tsv"))
+    cells = re.split('[,;|\t"]', lines[0])
+    names = [name for word in command for name in likely_columns(word)]
+    if sure or resembles and has_extension or any(find_column(name, [cell]) for name in names for cell in cells):
+        mistakes.refuse(f"the file looks like a table, but each whole line would be an input: {as_table}")
+    elif resembles or has_extension:
+        warnings.warn(f"each whole line of the file becomes an input; {as_table}")
 
 
 def _as_written(rows: Iterable[Mapping[Any, object]]) -> Iterator[Input]:
@@ -87,15 +102,14 @@ def all_columns(inputs: Iterable[Input]) -> list[str] | None:
     return [str(column) for column in columns if column is not None]
 
 
-def warn_about_fields(value: Any, command: Sequence[str]) -> None:
-    """Warn if a command names a field of a named tuple or of a row of pandas, which are only lists of arguments."""
+def check_fields(value: Any, command: Sequence[str], mistakes: Mistakes) -> None:
+    """Refuse a command that names a field of a named tuple or of a row of pandas, which are only lists."""
     for field in value.keys() if hasattr(value, "keys") else getattr(value, "_fields", ()):
         if any(f"{{{field}}}" in word.replace("${", "") for word in command):
-            warnings.warn(
-                f"{{{field}}} stays as it is, because only dictionaries have columns; "
+            mistakes.refuse(
+                f"{{{field}}} would stay as it is, because only dictionaries have columns: "
                 "pass the data frame itself, or row._asdict() for each named tuple"
             )
-            return
 
 
 def row_of(value: Mapping[Any, object]) -> Mapping[str, object]:

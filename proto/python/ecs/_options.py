@@ -215,6 +215,8 @@ class BatchOptions(TaskOptions, total=False):
     """Whether all columns of the rows are sent to the cluster, for `Result.row` and `ecsctl batch results --csv`. The
     columns in `secret_env` are left out. By default, only the columns that you use are sent.
     """
+    as_is: bool
+    """Accepts inputs and braces that look like a mistake, such as a row of totals or `{.}`."""
     rate: float | str
     """How many items may start per second. You can also give a text such as "30/m", which means 30 per minute."""
     halt: int | str

@@ -5,10 +5,9 @@ from __future__ import annotations
 import dataclasses
 import re
 import unicodedata
-import warnings
 from collections.abc import Collection, Mapping
 
-from ._guess import is_stray, like_a_name, seems_a_column
+from ._guess import has_format, is_stray, like_a_name, seems_a_column
 
 _BRACES = re.compile(r"(\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\})")
 
@@ -59,8 +58,9 @@ def for_cells(word: str, columns: Collection[str], searched: str) -> Pattern:
             names.append(name)
             texts.append(after)
         else:
+            formats = ", and a cell can't be formatted" if has_format(name, columns) else ""
             raise ValueError(
-                f"there is no column {found}{searched}: the columns are {listed(columns)}; "
+                f"there is no column {found}{searched}{formats}: the columns are {listed(columns)}; "
                 f"if the braces are meant for the program, write {{{found}}}"
             )
     return Pattern(texts, names)
@@ -86,17 +86,6 @@ def stray(word: str, columns: Collection[str]) -> str:
         if is_stray(found, is_script, columns) and find_column(found[0].strip("{}"), columns) is None:
             return found[0]
     return ""
-
-
-def warn_about_strays(word: str, columns: Collection[str]) -> None:
-    """Warn about such braces. They are not refused, because they may be code that works."""
-    if (found := stray(word, columns)).startswith("{{"):
-        warnings.warn(f"{found} stays as it is: if the program is to get single braces, write single ones")
-    elif found:
-        warnings.warn(
-            f"{found} stays as it is, because only the plain name of a column is replaced: "
-            f"the columns are {listed(columns)}"
-        )
 
 
 def likely_columns(word: str) -> list[str]:

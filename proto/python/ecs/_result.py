@@ -226,9 +226,12 @@ class Result(_Ending):
         Each call of `download` or `read_file` fetches all output files of the task. The call fetches them twice if a
         link leads to a file that the first pass has skipped.
         """
+        self._extract(path, to, [])
+
+    def _extract(self, path: str, to: LocalPath, arrived: list[str]) -> None:
         path = posixpath.normpath(path)
         with self._outputs() as source:
-            problems = self._not_kept(path) + extract(source, path, os.fspath(to))
+            problems = self._not_kept(path) + extract(source, path, os.fspath(to), arrived=arrived)
         if problems:
             raise self._incomplete(problems)
 

@@ -1,95 +1,120 @@
-"""Notices commands in which an input becomes a part of a program's code, or does not arrive where it is expected."""
+"""Finds the places at which an input becomes a part of a program's code, by the rules of cmd/ecsctl/batch/script."""
 
 from __future__ import annotations
 
-import posixpath
+import dataclasses
 import re
-import warnings
+from collections.abc import Mapping, Sequence
 
+from . import _programs as programs
 from ._pattern import Pattern
+from ._shell import EXPANDED, FIRST_PLACE, OPERAND, PLACE, PLAIN, Limit, Reader, is_value
 
-_SHELL = r"(a|ba|da|z|k|mk)?sh"
-_OF_PARALLEL = re.compile(r"(?<!\$)\{(\.|/|//|/\.|#)\}")  # the parts of a path, and the number of a job
-
-# The names of interpreters, the flags that their code follows, and how that code can read an argument.
-_INTERPRETERS = [
-    (_SHELL, r"-[a-zA-Z]*c[a-zA-Z]*", """["sh", "-c", '... "$1"', "sh", "{}"]"""),
-    (r"python|pypy", r"-[bBdEiIOPqsSuv]*c", "sys.argv[1]"),
-    (r"node|nodejs|bun", r"-pe|-e|-p|--eval|--print", "process.argv[1]"),
-    (r"deno", r"eval", "Deno.args[0]"),
-    (r"perl", r"-[a-z0-9]*[eE]", "$ARGV[0]"),
-    (r"ruby", r"-[a-z]*e", "ARGV[0]"),
-    (r"php", r"-r", "$argv[1]"),
-    (r"R|Rscript", r"-e", "commandArgs(TRUE)[1]"),
-    (r"julia", r"-e|-E|--eval", "ARGS[1]"),
-    (r"lua|luajit", r"-e", "os.getenv with ecs.Item(env=...)"),
-    (r"pwsh|powershell|fish|t?csh", r"-c|--?[cC]ommand", "ecs.Item(env=...)"),
-    (r"psql|mysql|mariadb|duckdb", r"-c|-e|--command|--execute", "a variable of the database's client"),
-]
-
-# The code of these is their first operand. The numbers say how many values a flag takes.
-_FILTERS = [
-    (r"[gmn]?awk", {"-v": 1, "-F": 1}, '["awk", "-v", "x={}", ...]'),
-    (r"jq", {"--arg": 2, "--argjson": 2, "--slurpfile": 2, "--rawfile": 2}, '["jq", "--arg", "x", "{}", ...]'),
-]
+# A string or a comment in the usual syntax of programming languages.
+_LITERAL = re.compile(
+    r"(?sa)(?:#|//)[^\n]*|`[^`]*`|(?:\b[rR]?[fF][rR]?)?"
+    r'(?:""".*?"""|' r"'''.*?'''|" r'"(?:[^"\\]|\\.)*"|' r"'(?:[^'\\]|\\.)*')"
+)
 
 
-def warn_about_braces(words: list[Pattern], is_table: bool) -> None:
-    """Warn about braces that look like a place for a value, but are only text."""
-    if found := _OF_PARALLEL.search(" ".join(text for word in words for text in word.texts)):
-        warnings.warn(
-            f"{found[0]} stays as it is, unlike in GNU parallel: pass dictionaries that have the parts of each input, "
-            "or read the item's number from ECS_ITEM_INDEX"
-        )
-    if is_table and any(word.texts == ["{}"] for word in words):
-        warnings.warn("{} stays as it is, because the inputs are dictionaries: write {column} for a cell")
+@dataclasses.dataclass(frozen=True)
+class Lost:
+    """A value follows the script of a shell, and so becomes a $0 that the script does not read."""
+
+    shell: str
+    column: str  # or "" for the input
+    expected: bool  # the script reads $1 or the like
 
 
-def warn_about_scripts(words: list[Pattern], appends: bool) -> None:
-    """Warn if a value is put into code, or becomes $0. A value that is the whole code is meant to be run."""
-    texts = ["\0".join(word.texts) for word in words] + ["\0"] * appends
-    for at, text in enumerate(texts):  # the interpreter may follow a program such as env or timeout
-        program, rest = posixpath.basename(text).rstrip("0123456789."), texts[at + 1:]
-        found = [(_after(flag, rest), safe) for name, flag, safe in _INTERPRETERS if re.fullmatch(name, program)]
-        found += [(_operand(flags, rest), safe) for name, flags, safe in _FILTERS if re.fullmatch(name, program)]
-        for codes, safe in found:
-            if any("\0" in code and code != "\0" for code in codes):
-                warnings.warn(
-                    f"each input becomes a part of the script, so {program} runs any code in it; "
-                    f"pass the input separately, and use {safe}"
+class Scripts:
+    """What is known about the code in a whole command, including its entrypoint."""
+
+    def __init__(self, command: Sequence[Pattern]) -> None:
+        self.lost: Lost | None = None
+        self._names: list[str] = []  # the column of each place, or "" for the input
+        self._restrictions: list[tuple[str, re.Pattern[str], programs.Program]] = []
+        words = [self._marked(word) for word in command]
+        # The client can't see the entrypoint of an image, but a flag -c before several words suggests a shell.
+        if len(words) > 1 and words[0] == "-c" and " " in words[1]:
+            words.insert(0, "sh")
+        self._command(words, outermost=True)
+
+    def check(self, values: Mapping[str, str], placeholder: str) -> None:
+        """Raise ValueError if a program would interpret one of an item's values."""
+        for name, rule, program in self._restrictions:
+            if rule.search(values[name]):
+                place = "{" + name + "}" if name else placeholder
+                safe = [program.name, *(word.replace("{}", place) for word in program.language.safe)]
+                raise ValueError(
+                    f"{program.name} would interpret {values[name][:200]!r} as code, because {place} stands inside "
+                    f"its script; pass the value as data instead: {safe}"
                 )
-            elif codes and re.fullmatch(_SHELL, program) and _loses_a_value(codes[-1], rest):
-                warnings.warn(
-                    "the first argument after a shell's script is $0, so the script does not get the input as $1; "
-                    f"use {safe}"
-                )
+
+    def _marked(self, word: Pattern) -> str:
+        texts = [re.sub("[\U00100000-\U0010ffff]", "x", text) for text in word.texts]
+        marked = texts[0]
+        for name, text in zip(word.names, texts[1:]):
+            marked += chr(FIRST_PLACE + len(self._names)) + text
+            self._names.append(name)
+        return marked
+
+    def _name(self, mark: str) -> str:
+        return self._names[ord(mark) - FIRST_PLACE]
+
+    def _limit(self, program: programs.Program) -> Limit:
+        def limit(text: str, rule: str) -> None:
+            self._restrictions += [(self._name(mark), re.compile(rule), program) for mark in PLACE.findall(text)]
+
+        return limit
+
+    def _command(self, words: list[str], outermost: bool = False) -> bool:
+        """Read the words of a command. Report whether the result of an expansion becomes code."""
+        name, args = programs.without_wrappers(words)
+        if name in programs.JOIN_WORDS:  # the inputs of the outermost one may be commands
+            code = " ".join(arg for arg in args if not (outermost and is_value(arg)))
+            Reader(self._limit(programs.Program("sh", programs.SHELL)), self._command).read(code)
+            return EXPANDED in code
+        for at, word in enumerate(words):  # any program, such as env or timeout, may come first
+            if not (program := programs.program_of(word)):
+                continue
+            codes, args = program.language.split(words[at + 1:])
+            for code in codes:
+                self._code(code, args, program)
             if codes:  # the rest are its arguments
-                return
+                return EXPANDED in "".join(codes)
+        return False
+
+    def _code(self, code: str, args: list[str], program: programs.Program) -> None:
+        if is_value(code):  # the inputs are scripts
+            return
+        if not program.language.is_shell:
+            _read_other(code, program.language, self._limit(program))
+            return
+        expected = Reader(self._limit(program), self._command).read(code)
+        if not args or re.search(r"\$\{?0", code):
+            return
+        found = PLACE.search(args[0])
+        if found and (expected or not PLACE.search(code)):
+            self.lost = Lost(program.name, self._name(found[0]), expected)
 
 
-def _loses_a_value(script: str, args: list[str]) -> bool:
-    """Report whether a value follows a shell's script, which does not read $0."""
-    follows = any(arg == script and "\0" in following for arg, following in zip(args, args[1:]))
-    return follows and not re.search(r"\$\{?0", script)
+def _read_other(code: str, language: programs.Language, limit: Limit) -> None:
+    """Read code that is not for a POSIX shell. Only strings are known, and all else is taken for an expression."""
+    outside = _LITERAL.sub("", code)
+    if re.search("[\"']", outside):  # the strings are not where they seem to be
+        limit(code, OPERAND)
+        return
+    limit(outside, OPERAND)
+    for text in _LITERAL.findall(code):
+        if PLACE.search(text):
+            limit(text, _rule_in(text, language))
 
 
-def _after(flag: str, args: list[str]) -> list[str]:
-    """Return the values of a flag, up to the name of a script, whose own flags mean something else."""
-    codes, args = [], [arg for arg in args if arg != "--"]
-    for before, arg in zip(["", *args], args):
-        if re.fullmatch(flag, before):
-            codes.append(arg)
-        elif attached := re.match(f"(?:{flag})=?", arg):
-            codes.append(arg[attached.end():])
-        elif arg == "-m" or not arg.startswith("-") and (not before.startswith("-") or re.search(r"\.[a-z]+$", arg)):
-            break
-    return codes
-
-
-def _operand(flags: dict[str, int], args: list[str]) -> list[str]:
-    at = 0
-    while at < len(args) and args[at].startswith("-"):
-        if args[at] in ("-f", "--from-file"):
-            return []
-        at += 1 + flags.get(args[at], 0)
-    return args[at:at + 1]
+def _rule_in(literal: str, language: programs.Language) -> str:
+    if literal[0] in "#/`":
+        return PLAIN
+    special = {'"': language.special, "'": ""}.get(literal[0], "{}")  # the others are f-strings
+    before = literal[:literal.rindex(PLACE.findall(literal)[-1])]
+    if special and re.search(r"\{|\$\(", before) or "\\(" in before:
+        return OPERAND
+    return r"[\\\r\n" + literal[-1] + re.escape(special) + "]"

@@ -10,6 +10,7 @@ import warnings
 from collections.abc import Mapping, Sequence
 
 from ._guess import like_a_name, resembles
+from ._mistakes import Mistakes
 from ._pattern import find_column, for_secret, likely_columns, stray
 
 
@@ -25,7 +26,7 @@ class Secrets:
         self.columns = list(dict.fromkeys(column for pattern in self.own.values() for column in pattern.names))
         self._has_warned = False
 
-    def check_header(self, first: object, words: Sequence[str]) -> None:
+    def check_header(self, first: object, words: Sequence[str], mistakes: Mistakes) -> None:
         """Refuse a table that was read wrongly, before another error or an item's arguments could show its secrets.
 
         `first` is the first input, and `words` are all other texts in which columns may stand.
@@ -38,12 +39,17 @@ class Secrets:
                     "header (the columns are not listed, because a row with a secret may have become the header)"
                 )
         for name, value in self._values.items():
-            warning = f"secret_env: the braces in {name} name no column, so all items get them as they are"
+            no_column = f"secret_env: the braces in {name} name no column, so all items would get them as they are"
+            if value == "{}" and isinstance(first, str):
+                mistakes.refuse(
+                    f"secret_env: {{}} would stay as it is in {name}, and each input becomes an argument, which is "
+                    "not secret: pass dictionaries and write {column}"
+                )
             if name in self.own or likely_columns(value) != [value[1:-1]]:
                 # A mere word in braces does not count, because passwords have those.
                 if columns and (found := stray(value, columns).strip("{}")):
                     if not like_a_name(found) or resembles(found, columns, 50):
-                        warnings.warn(warning)
+                        mistakes.refuse(no_column)
                 continue
             if isinstance(first, str) and value[1:-1].lower() in first.lower():
                 raise ValueError(
@@ -52,7 +58,7 @@ class Secrets:
                 )
             if similar := difflib.get_close_matches(value[1:-1], columns or (), 1, 0.8):
                 raise ValueError(f"secret_env: {name} names no column: did you mean {{{similar[0]}}}?")
-            warnings.warn(warning)
+            mistakes.refuse(no_column)
 
     def check_shown(self, shown: Sequence[str]) -> None:
         """Refuse a secret that is one of the columns that results show, and warn if only a part of it is."""

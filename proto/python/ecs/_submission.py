@@ -22,10 +22,12 @@ from ._frame import as_rows
 from ._item_files import ItemFiles
 from ._items import Input, all_columns, each_input
 from ._kept import KeptColumns
+from ._mistakes import Mistakes
 from ._options import MOST_REQUEST_BYTES, Argument, BatchOptions, Files, content, encode, task_request, variables
 from ._owning import owning
 from ._pace import pace_members
 from ._pack import Archive, list_entries
+from ._runs import continued_run
 from ._table import Row
 from ._template import PlannedItem, Template
 from ._transport import Transport, key_header
@@ -48,6 +50,7 @@ class Submission:
         if self._head.get("name") == "":
             raise ValueError("name is empty: give the batch a name, or leave out the option")
         self._keeps_columns = self._task.pop("keep_columns", False)
+        self._mistakes = Mistakes(self._task.pop("as_is", False))
         self._kept: KeptColumns | None = None
         self._dispensable = frozenset(["line"]) if folders.paths else _LABELS  # downloads are named after the others
         for path in folders.paths:  # the cluster refuses outputs that lie inside each other
@@ -68,8 +71,8 @@ class Submission:
 
     def read(self, inputs: Iterable[Input], placeholder: str, each: Callable[[PlannedItem], None] | None = None) -> int:
         """Make an item of each input, and return their number. An error names the input."""
-        inputs = as_rows(inputs, self._task)
-        values = _interrupt.foreign(each_input(inputs))
+        inputs = as_rows(inputs, self._task, self._mistakes)
+        values = _interrupt.foreign(each_input(inputs, self._task.get("command", ()), self._mistakes))
         first = list(itertools.islice(values, 1))
         if self._keeps_columns:
             self._kept = KeptColumns(all_columns(inputs) or (), self._task.get("secret_env", ()))
@@ -78,8 +81,10 @@ class Submission:
             return 0
         if self._kept and isinstance(first[0], Mapping):
             self._kept.check_secrets(first[0])
-        template = Template(self._task, self._files, placeholder, first[0], inputs, self._folders.columns)
-        refuse_columns(self._head, template.columns)
+        template = Template(
+            self._task, self._files, placeholder, first[0], inputs, self._folders.columns, self._mistakes
+        )
+        refuse_columns(self._head, template.columns, self._mistakes)
         self._task, self._files = template.task, template.files
         if pattern := template.item_pattern():
             self._head["item_pattern"] = pattern
@@ -104,11 +109,13 @@ class Submission:
         """Return the batch when the cluster has all of it."""
         headers = {"Content-Type": "application/x-ndjson", **key_header(key)}
         large_files = self.announce_files()
+        self._folders.admit(lambda: continued_run(transport, key))
         self._folders.create()
         record = self._post(transport, headers, without=frozenset())
         batch = Batch(transport, record["id"])
         batch._missing_files_key = headers["Idempotency-Key"]
         with owning(batch, keep=key is not None):
+            self._folders.begin(batch.id)  # only now, so that a refused batch deletes nothing
             pass_on_warning(record)
             if record.get("state") != "finished":
                 is_awaited = record.get("state") == "uploading"

@@ -26,6 +26,7 @@ _NUMBER = re.compile(r"\s*-?\d[\d.,]*\s*")
 _VALUE = re.compile(r"^(?!(19|20)\d\d$)[\d\s.,:/+-]*\d\s*$|://")  # years often name columns
 _TOTALS = re.compile(r"(?i)\s*((grand )?totals?|sum|summe|gesamt):?\s*")
 _UNITS = re.compile(r"\s*(\(\D+\)|\[[^\d\"]+\]|:?---+:?|[$€£%])?\s*")
+_LIKE_UNITS = "looks like units or a rule below the header"
 _OTHER_FORMATS = {
     b"PK\x03\x04": "a workbook or a zip archive", b"\xd0\xcf\x11\xe0": "a workbook",
     b"\x1f\x8b": "compressed with gzip", b"PAR1\x15": "a Parquet file", b"<?xml": "XML", b"```": "Markdown",
@@ -36,6 +37,7 @@ class Row(dict[str, str]):
     """A row that knows the number of the line on which it begins."""
 
     line = 0
+    doubt = ""  # says why the row is probably not meant as an item
 
 
 class Table(list[dict[str, str]]):
@@ -81,17 +83,17 @@ def read_table(
         raise ValueError(f"{os.fspath(path)}: {error}") from None
 
 
-def resembles_a_table(lines: list[str]) -> bool:
-    """Report whether the first lines of a file, with their ends, look like JSON Lines or a header with its rows."""
-    if _BEGINS_AS_JSON.match(text := "".join(lines)) or _SEPARATOR_LINE.match(text):
-        return True
+def resembles_a_table(lines: list[str]) -> tuple[bool, bool]:
+    """Report whether the first lines of a file, with their ends, look like a header with rows, and if that is sure."""
+    if _SEPARATOR_LINE.match("".join(lines)):
+        return True, True
     for separator in _USUAL_SEPARATORS:
         with contextlib.suppress(ValueError):
             rows = _without_title(list(records(lines, 1, separator)))
             alike = sum(len(row.cells) == len(rows[0].cells) for row in rows)
             if alike > max(1, len(rows) / 2) and rows[0].filled > 1 and _is_like_a_header(rows[0]):
-                return True
-    return False
+                return True, _names_numbers(rows[0], rows[1])
+    return False, False
 
 
 def _decode(data: bytes, encoding: str | None) -> str:
@@ -209,12 +211,12 @@ def _rows(lines: list[str], breaks: list[str], header: Record, file: str) -> Tab
     rows.fieldnames = list(filter(None, names))
     exact, long, above, record = 0, 0, header, header
     for record in itertools.islice(records(lines, header.line, header.separator, aligned), 1, None):
-        cells = record.cells
+        cells, doubt = record.cells, ""
         if [cell.strip() for cell in cells] == spelt:
             if len(names) > 1:  # a single word may well be data
                 notes.setdefault("repeats the header, and such rows are left out", record.line)
                 continue
-            notes.setdefault("repeats the header, but is a row like all others", record.line)
+            doubt = "repeats the header"
         # Some programs end every row with a separator. If only some rows have one more, their cells may have moved.
         exact, long = exact or len(cells) == len(names), record.line if len(cells) > len(names) else long
         if exact and long or "".join(cells[len(names):]).strip():
@@ -224,22 +226,30 @@ def _rows(lines: list[str], breaks: list[str], header: Record, file: str) -> Tab
             )
         if any(names[len(cells):]):
             notes.setdefault("has fewer cells than the header, so its row lacks some columns", record.line)
-        if not rows and all(_UNITS.fullmatch(cell) for cell in cells):
-            notes["looks like units or a rule below the header, but is a row like all others"] = record.line
+        if not rows and len(cells) > 1 and all(_UNITS.fullmatch(cell) for cell in cells):
+            doubt = _LIKE_UNITS
         if len(rows) == 1 and _names_numbers(above, record):
-            notes["looks like names or units, but is a row; if it is the header, pass header_line"] = above.line
+            if above.cells[0].strip():
+                notes["looks like names or units, but is a row; if it is the header, pass header_line"] = above.line
+            else:
+                _doubt(rows[0], _LIKE_UNITS, notes)
         if _seems_several_rows(lines[record.line - 1:record.last_line], header):
-            notes.setdefault(
-                "has a quote that makes one row of several lines that each look like a row: "
-                "if it is a part of the text, put its cell in quotes and double it", record.line
-            )
+            doubt = "has a stray quote, which makes one row of several lines that each look like a row"
         above = record
         rows.append(_row(record.line, (pair for pair in zip(names, _as_saved(record, breaks)) if pair[0])))
-    if rows and _TOTALS.fullmatch(next(filter(str.strip, record.cells[:-1]), record.cells[0])):
-        notes["looks like totals, but is a row like all others"] = record.line
+        _doubt(rows[-1], doubt, notes)
+    if rows and _TOTALS.fullmatch(next(filter(str.strip, record.cells[:-1]), "")):
+        _doubt(rows[-1], "looks like totals", notes)
     for note, line in notes.items():
         warnings.warn(f"{file}: line {line} {note}", stacklevel=3)
     return rows
+
+
+def _doubt(row: dict[str, str], why: str, notes: dict[str, int]) -> None:
+    """Mark a row that a batch is to refuse. It is still returned, because the caller may know it and leave it out."""
+    if why and isinstance(row, Row):
+        row.doubt = why
+        notes.setdefault(f"{why}, so a batch takes it only with as_is=True", row.line)
 
 
 def _as_saved(record: Record, breaks: list[str]) -> list[str]:

@@ -10,11 +10,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from ._fixed import refuse_columns
-from ._items import Input, Item, all_columns, cell_text, row_of, warn_about_fields
+from ._items import Input, Item, all_columns, cell_text, check_fields, row_of
+from ._mistakes import Mistakes
 from ._options import Files, LocalPath, argument, strings
 from ._pack import checked_files
-from ._pattern import Pattern, find_column, for_cells, for_input, for_secret, listed, warn_about_strays
-from ._scripts import warn_about_braces, warn_about_scripts
+from ._pattern import Pattern, find_column, for_cells, for_input, for_secret, listed
+from ._scripts import Scripts
 from ._secrets import Secrets
 from ._table import Row
 
@@ -45,9 +46,9 @@ class Template:
 
     def __init__(
         self, task: dict[str, Any], files: Files, placeholder: str, first: Input, inputs: Iterable[Input],
-        keep: Sequence[str],
+        keep: Sequence[str], mistakes: Mistakes,
     ) -> None:
-        self._placeholder = placeholder
+        self._placeholder, self._mistakes = placeholder, mistakes
         self.columns: list[str] | None = None
         self._searched = ""  # says where a column was looked for, if not in all rows
         if isinstance(first, Mapping):
@@ -56,8 +57,9 @@ class Template:
                 self.columns, self._searched = all_columns([first]), " in the first row"
         self._used: dict[str, None] = {}  # the columns, in the order of their first use
         self._secrets = Secrets(task.get("secret_env", ()), self.columns)
-        self._secrets.check_header(first, [*task.get("command", ()), *task.get("env", ()), *_local_paths(files)])
-        refuse_columns(task, self.columns)
+        texts = [*task.get("command", ()), *task.get("env", ()), *_local_paths(files)]
+        self._secrets.check_header(first, texts, mistakes)
+        refuse_columns(task, self.columns, mistakes)
 
         # The cluster can only append arguments, so each item gets the command from the first place on as its own.
         words = [self._parse(word) for word in task.get("command", ())]
@@ -85,17 +87,27 @@ class Template:
             )
         self._used.update(dict.fromkeys(keep))
         if self.columns is None:
-            warn_about_fields(first, [text for word in words for text in word.texts])
-            texts = [*task.get("env", ()), task.get("stdin", {}).get("data", "").partition("\n")[0]]
-            if placeholder and not self._words and any(placeholder in each for each in texts):
-                warnings.warn(
-                    f"{placeholder} stays as it is in a variable or stdin: pass dictionaries and write {{column}}, "
-                    "or use ecs.Item(env=..., stdin=...)"
-                )
+            check_fields(first, [text for word in words for text in word.texts], mistakes)
+        if self.columns is None and placeholder and not self._words:
+            for variable in task.get("env", ()):
+                mistakes.check_unfilled(variable.partition("=")[2], placeholder)
+            mistakes.check_unfilled(task.get("stdin", {}).get("data", "").partition("\n")[0], placeholder)
         words = [for_input(word, "") for word in task.get("entrypoint", ())] + words
-        has_args = not (isinstance(first, Item) and isinstance(first.args, Sequence) and not first.args)
-        warn_about_scripts(words, appends=has_args and not self._words and not self._files and self.columns is None)
-        warn_about_braces(words, is_table=self.columns is not None)
+        mistakes.check_command(words, is_table=self.columns is not None)
+        self._scripts = self._inspect(words, first)
+
+    def _inspect(self, words: list[Pattern], first: Input) -> Scripts:
+        """Find the code in the command, and refuse a shell's script that would not get its value."""
+        appends = not self._words and not self._files and self.columns is None and _has_value_first(first)
+        scripts = Scripts(words + [for_input("{}", "{}")] * appends)
+        if lost := scripts.lost:
+            place = "{" + lost.column + "}" if lost.column else self._placeholder
+            safe = [lost.shell, "-c", '... "$1"', "sh", *filter(None, [place])]
+            text = f"the first argument after a shell's script is $0, so the script does not get it as $1: write {safe}"
+            if lost.expected or not appends:
+                raise ValueError(text)
+            warnings.warn(text)  # the inputs may only count the items
+        return scripts
 
     def item_pattern(self) -> dict[str, list[str]]:
         """Describe what the items add to the task, so that the cluster can show the whole command."""
@@ -129,7 +141,7 @@ class Template:
             pattern = for_input(word, self._placeholder)
         else:
             pattern = for_cells(word, self.columns, self._searched)
-            warn_about_strays(word, self.columns)
+            self._mistakes.check_strays(word, self.columns)
         self._used.update(dict.fromkeys(pattern.names))
         return pattern
 
@@ -155,7 +167,7 @@ class Template:
             return
         self.files[path] = source
         if self.columns:
-            warn_about_strays(path, self.columns)
+            self._mistakes.check_strays(path, self.columns)
 
     def _cells(self, row: Mapping[str, object], names: Iterable[str]) -> dict[str, str]:
         cells = {}
@@ -170,6 +182,7 @@ class Template:
 
     def _from_row(self, row: Mapping[str, object]) -> PlannedItem:
         cells = self._cells(row, self._used)
+        self._scripts.check(cells, self._placeholder)
         command = self.command + [word.fill(cells) for word in self._words]
         env = {name: value.fill(cells) for name, value in self._env.items()}
         return PlannedItem(" ".join(cells.values()), command, cells, env, None, self._own_files(cells))
@@ -194,6 +207,8 @@ class Template:
                 raise ValueError(f"{len(args)} arguments can't be put into the one argument {spelt!r}")
             else:
                 own.append(word.fill({"": text if args else self._placeholder}))
+        if args:
+            self._scripts.check({"": text}, self._placeholder)
         return PlannedItem(text, self.command + own, {}, {}, None, self._own_files({"": text}))
 
     def _own_files(self, values: Mapping[str, str]) -> dict[str, bytes | LocalPath]:
@@ -208,6 +223,14 @@ class Template:
             _check_below(local, values)
             files[path.fill(values)] = local.fill(values)
         return files
+
+
+def _has_value_first(value: Input) -> bool:
+    """Report whether an input has arguments, and does not begin with a name for a shell's $0."""
+    args = value.args if isinstance(value, Item) else value
+    if not isinstance(args, (list, tuple)):
+        return True
+    return bool(args) and not (len(args) > 1 and args[0] in ("sh", "bash", "_", "-", "--", ""))
 
 
 def _local_paths(files: Files) -> list[str]:

@@ -38,6 +38,11 @@ class Planned(Case):
             items = self.planner.dry_run("image", command, inputs, **options)
         return items[0].command, "\n".join(str(note.message) for note in notes if note.category is UserWarning)
 
+    def doubted(self, message, command, inputs, **options):
+        """Check that a dry run is refused, and return its first command with as_is=True."""
+        self.assertRaisesRegex(ValueError, f"{message}.*as_is=True", self.plan, command, inputs, **options)
+        return self.plan(command, inputs, as_is=True, **options)[0].command
+
     def commands(self, command, inputs):
         return [item.command for item in self.plan(command, inputs)]
 
@@ -48,16 +53,17 @@ class Commands(Planned):
 
     def test_the_lines_of_a_file_lose_their_ends(self):
         self.assertEqual(self.commands([], io.StringIO("\ufeffa\r\n\n b \nc")), [["a"], [" b "], ["c"]])
-        self.assertRaisesRegex(UserWarning, "line breaks", self.plan, [], ["a\n", "b\n", "c"])
+        self.doubted("line breaks", [], ["a\n", "b\n", "c"])
 
     def test_shared_patterns(self):
         row = {"id": "7", "price": "{id}", "HOME": "h", "first name": "Ann"}
         for case in shared_cases("patterns.json"):
             with self.subTest(case["word"]):
                 arguments = [case["word"], "{id}"], [row]
-                if case["want"]:
-                    command, notes = self.warned(*arguments)
-                    self.assertEqual((command[0], "stays as it is" in notes), (case["want"], "warns" in case))
+                if "doubted" in case:
+                    self.assertEqual(self.doubted("would stay as it is", *arguments)[0], case["want"])
+                elif case["want"]:
+                    self.assertEqual(self.commands(*arguments)[0][0], case["want"])
                 else:
                     self.assertRaisesRegex(ValueError, "'id', 'price', 'HOME'", self.plan, *arguments)
 
@@ -75,11 +81,11 @@ class Commands(Planned):
         [item] = self.plan([], rows, files={"/a{id}": b"a", "/b{id}": self.dir, "/c": b""}, stdin=b"{id}")
         self.assertEqual(item.files, {"/a7": b"a", "/b7": str(self.dir)})
         for name, value in dict(
-            env={"A": "{id:03d}"}, files={"/{Order #}": b""}, workdir="/{idd}", stdin="{id:03d}\n",
+            env={"A": "{id[0]}"}, files={"/{Order #}": b""}, workdir="/{idd}", stdin="{id:03d}\n",
             secret_env={"A": "hunter2{id:03d}"},
         ).items():
             with self.subTest(name):
-                self.assertRegex(self.warned(["{id}"], rows, **{name: value})[1], "^(?!.*hunter2).*as (it is|they are)")
+                self.doubted("^(?!.*hunter2).*as (it is|they are)", ["{id}"], rows, **{name: value})
         self.plan(["{id}"], rows, stdin='x = 1\nprint(f"{x} ${id}")')
 
     def test_shared_durations(self):
@@ -109,7 +115,7 @@ class Commands(Planned):
 
     def test_a_field_of_a_named_tuple_is_no_column(self):
         rows = [collections.namedtuple("Row", "url")("a")]
-        self.assertRaisesRegex(UserWarning, "{url} stays as it is", self.plan, ["{url}"], rows)
+        self.doubted("{url} would stay as it is", ["{url}"], rows)
         self.assertEqual(self.commands(["${url}"], rows), [["${url}", "a"]])
 
     def test_map_treats_inputs_as_a_dry_run_does(self):
@@ -121,8 +127,8 @@ class Commands(Planned):
         with self.subTest("a number of retries"):
             client.map("image", [], ["a"], retry=3)
             self.assertIn(b'"retry":{"program":3}', node.seen[1].body)
-        with self.subTest("code"), self.assertWarnsRegex(UserWarning, "runs any code"):
-            client.map("image", ["python3", "-c", "seen={}"], ["a"])
+        with self.subTest("code"), self.assertRaisesRegex(ValueError, r"""inputs\[1\].*id=1&page=2.*'sh', '{}'"""):
+            client.map("image", ["sh", "-c", "echo {}"], iter(["a", "?id=1&page=2"]))
         with self.subTest("a large input"), self.assertRaisesRegex(ValueError, r"inputs\[0\].*files="):
             client.map("image", [], [ecs.Item(stdin=bytes(200_000))])
 
@@ -151,37 +157,57 @@ class Commands(Planned):
 
     def test_shared_commands(self):
         for case in shared_cases("commands.json"):
-            for place, value in ("{}", "1"), ("{x}", {"x": "1"}):
+            for place, value in ("{}", "a;b"), ("{x}", {"x": "a;b"}):
                 with self.subTest(command := case["command"].replace("{}", place)):
-                    self.assertRegex(self.warned(command.split(), [value])[1], case["warning"])
+                    if "refusal" in case:
+                        self.assertRaisesRegex(ValueError, case["refusal"], self.plan, command.split(), [value])
+                    else:
+                        self.plan(command.split(), [value])
 
-    def test_an_input_that_would_not_arrive_gets_a_warning(self):
+    def test_shared_scripts(self):
+        for case in shared_cases("scripts.json"):
+            with self.subTest(case["command"]):
+                self.plan(case["command"], case["harmless"])
+            for value in case["refused"]:
+                with self.subTest(case["command"], value=value):
+                    self.assertRaisesRegex(ValueError, "would interpret", self.plan, case["command"], [value])
+
+    def test_an_input_that_would_not_arrive_is_refused(self):
         for command, value, options, message in [
             (["sh", "-c", 'echo "$1"'], "a", {}, r"is \$0"),
-            (["echo {a}"], {"a": 1}, {"entrypoint": ["sh", "-c"]}, "runs any code"),
+            (["sh", "-c", 'echo "$1"'], ["a", "b"], {}, r"is \$0"),
+            (["echo {a}"], {"a": "a b"}, {"entrypoint": ["sh", "-c"], "as_is": True}, "would interpret"),
             (["{a}"], {"a": 1}, {"entrypoint": ["sh", "-c", "echo ${1}"]}, r"is \$0"),
-            (["env"], "a", {"env": {"X": "{}"}}, "stays as it is in a variable"),
-            (["cat"], "a", {"stdin": "{}"}, "stays as it is in .*stdin"),
+            (["env"], "a", {"env": {"X": "{}"}}, "stay as it is in a variable"),
+            (["env"], "a", {"secret_env": {"X": "{}"}}, "not secret"),
+            (["cat"], "a", {"stdin": "{}"}, "stay as it is in .*stdin"),
         ]:
             with self.subTest(command):
-                self.assertRaisesRegex(UserWarning, message, self.plan, command, [value], **options)
+                self.assertRaisesRegex(ValueError, message, self.plan, command, [value], **options)
+        self.assertRegex(self.warned(["sh", "-c", "awk '{print $1}' /in"], ["a"])[1], r"is \$0")
+        self.plan(["sh", "-c", 'echo "$1"'], [["sh", "a"]])
         self.plan(["sh", "-c", "cat"], [ecs.Item(stdin="a")])
         self.plan(["echo", "{}"], ["a"], env={"JSON": "{}"})
+        self.plan(["echo"], ["a"], env={"JSON": '{"a": {}}'})
 
-    def test_an_open_table_gets_a_warning(self):
-        (self.dir / "a.CSV").write_text("1\n")
+    def test_an_open_table_is_refused(self):
+        (self.dir / "a.CSV").write_text("a,b\nc,d\n")
         with open(self.dir / "a.CSV") as file:
-            self.assertRaisesRegex(UserWarning, "read_table", self.plan, [], file)
+            self.assertRaisesRegex(ValueError, "read_table", self.plan, [], file)
         for case in shared_cases("lines.json"):
             with self.subTest(case["file"]):
-                self.assertEqual("read_table" in self.warned([], io.StringIO(case["file"]))[1], case["table"])
+                arguments = [case.get("word", "")], io.StringIO(case["file"])
+                if "refused" in case:
+                    self.assertRaisesRegex(ValueError, "read_table", self.plan, *arguments)
+                else:
+                    self.assertEqual("read_table" in self.warned(*arguments)[1], "warns" in case)
 
     def test_random_words_are_filled_or_refused(self):
         chance = random.Random(1)
         for _ in range(1000):
             word = "".join(chance.choices(["{", "}", "$", "a", "b", " ", "{a}"], k=6))
             try:
-                [_, filled], _ = self.warned(["{a}", word], [{"a": "a"}])
+                [_, filled], _ = self.warned(["{a}", word], [{"a": "a"}], as_is=True)
             except ValueError as error:
                 self.assertIn("there is no column", str(error))
             else:
@@ -266,9 +292,8 @@ class Downloads(Planned):
                 continue
             self.assertTrue(place.startswith("r/"), (name, place))
 
-    def test_missing_files_are_an_error_at_the_end_and_earlier_ones_are_noticed(self):
-        (self.dir / "000001").mkdir()
+    def test_missing_files_are_an_error_at_the_end(self):
         results = self.client(self.node(STORED, page(4, 0, 1, 2, 3))).map("i", [], range(4), download={"/o": self.dir})
-        with self.assertWarnsRegex(UserWarning, "000001.* exists already"):
+        with self.assertWarns(UserWarning):
             self.assertEqual([next(results).index for _ in range(4)], [0, 1, 2, 3])
         self.assertRaisesRegex(ecs.FilesIncomplete, "3 more", next, results)

@@ -41,7 +41,7 @@ class ItemSecrets(Case):
             (ValueError, "read_table", "crawl", ["user,password", "ann,hunter2"], OWN),
             (ValueError, "inputs[1]: the row lacks {password}", "{user}", ROWS + [{"user": "bob"}], OWN),
             (UserWarning, "{user} of P also stands", "{user}", ROWS, {"P": "{user}:{password}"}),
-            (UserWarning, "name no column", "{user}", ROWS, {"P": "{hunter2}"}),
+            (ValueError, "name no column", "{user}", ROWS, {"P": "{hunter2}"}),
             (UserWarning, "{password} is empty", "crawl", [{"password": None}], OWN),
         ):
             with self.subTest(want), warnings.catch_warnings():

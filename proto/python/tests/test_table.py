@@ -33,6 +33,11 @@ class Tables(Case):
                 rows = self.read(content, **options)
                 self.assertEqual([[row.get(find_column(name, row)) for name in columns] for row in rows], want["rows"])
                 self.assertRegex(self.notes, want.get("note", "^"))
+                if "doubted" in want:
+                    self.assertRaisesRegex(ValueError, "line .*as_is=True", client.dry_run, "image", ["{a}"], rows)
+                    client.dry_run("image", ["{a}"], rows, as_is=True)
+                else:
+                    self.assertEqual([row.doubt for row in rows if getattr(row, "doubt", "")], [])
                 if "lines" in case:
                     self.assertEqual([row.line for row in rows], case["lines"])
 

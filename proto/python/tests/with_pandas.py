@@ -46,7 +46,7 @@ class Frames(Planned):
     def test_a_series_is_a_list(self):
         series = pd.Series(["a", None], index=[3, 3], name="url")
         self.assertEqual(self.commands(["get"], series[:1]), [["get", "a"]])
-        self.assertRaisesRegex(UserWarning, "to_frame", self.plan, ["{url}"], series)
+        self.assertRaisesRegex(ValueError, "to_frame", self.plan, ["{url}"], series)
         self.assertRaisesRegex((TypeError, ValueError), r"inputs\[1\]", self.plan, [], series)
 
     def test_an_empty_frame_keeps_its_columns(self):

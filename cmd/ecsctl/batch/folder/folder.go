@@ -1,6 +1,6 @@
 // Package folder decides where the files of a batch's items go on this machine. It keeps every item
-// inside the directory that the user has named and apart from the other items, and notices files of
-// earlier runs. It deletes nothing.
+// inside the directory that the user has named and apart from the other items, and keeps the results of two runs
+// from being mixed. It deletes only results, and only if the user asks for that.
 package folder
 
 import (
@@ -38,6 +38,9 @@ type folder struct {
 	base  string          // the directory that no item leaves
 	below pattern.Pattern // an item's path in it, with slashes
 	names []string        // the columns in below, and "" for the line; none if the items are numbered
+
+	record *record  // of base; set by Survey
+	taken  []string // the places that exist already, relative to base; set by Places until Survey
 }
 
 func parse(local string) folder {
@@ -75,7 +78,7 @@ func (f folder) place(index int, v pattern.Values) (string, error) {
 		name = strings.TrimSuffix(name, "/")
 	}
 	local, err := filepath.Localize(name)
-	if err != nil || name == "." {
+	if first, _, _ := strings.Cut(name, "/"); err != nil || name == "." || strings.EqualFold(first, recordName) {
 		return "", fmt.Errorf("%q is not possible as a name in %s: %s", cli.Shorten(f.below.Fill(v), 80), f.base, otherNames)
 	}
 	if len(name) > maxPath || slices.ContainsFunc(strings.Split(name, "/"), func(element string) bool { return len(element) > maxElement }) {
@@ -137,27 +140,14 @@ func (f folder) checkWay(place string) error {
 	return nil
 }
 
-// earlierResult returns an entry of base that looks like the result of an item, or "".
-func (f folder) earlierResult() string {
-	likeAResult := isNumbered()
-	if len(f.names) > 0 {
-		first, _, _ := strings.Cut(f.below.FillWith(pattern.Values{}, func(string) string { return "\x00" }), "/")
-		likeAResult = regexp.MustCompile("(?s)^" + strings.ReplaceAll(regexp.QuoteMeta(strings.ToValidUTF8(first, "\x00")), "\x00", ".*") + "$")
+// shape returns a test for whether a place, relative to base, could be that of one of the folder's items.
+func (f folder) shape() func(place string) bool {
+	if len(f.names) == 0 {
+		return func(string) bool { return true }
 	}
-	dir, err := os.Open(f.base)
-	if err != nil {
-		return ""
-	}
-	defer dir.Close()
-	for err == nil {
-		var names []string
-		names, err = dir.Readdirnames(256)
-		names = slices.DeleteFunc(names, func(name string) bool { return name[0] == '.' || !likeAResult.MatchString(name) })
-		if len(names) > 0 {
-			return slices.Min(names)
-		}
-	}
-	return ""
+	quote := func(text string) string { return regexp.QuoteMeta(strings.ToValidUTF8(text, "\uFFFD")) }
+	expression := strings.TrimSuffix(f.below.Join(quote, func(string) string { return ".*" }), "/")
+	return regexp.MustCompile(`(?s)^(\d{6}|` + expression + ")$").MatchString
 }
 
 // create makes base, and returns an error if nothing can be written there.

@@ -2,7 +2,6 @@ package folder
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -18,6 +17,12 @@ import (
 type Set struct {
 	// Describe names the item with an index in messages.
 	Describe func(index int) string
+	// Replace deletes the results of other runs, and Keep accepts them. Otherwise they are an error.
+	Replace, Keep bool
+
+	run   Run
+	batch string // the one whose results are copied
+	mixed string // the first file that an earlier run of an item has left among its new ones
 
 	folders []folder
 	workdir string
@@ -66,21 +71,11 @@ func (s *Set) Create() error {
 	return nil
 }
 
-// EarlierResults returns one path from each folder that seems to have results already.
-func (s *Set) EarlierResults() (paths []string) {
-	for _, f := range s.folders {
-		if name := f.earlierResult(); name != "" {
-			paths = append(paths, filepath.Join(f.base, name))
-		}
-	}
-	return slices.Compact(paths)
-}
-
 // Places returns where the files of an item go, for each folder, and reserves these places. It may be
 // called again for the same item.
 func (s *Set) Places(index int, v pattern.Values) (places []string, err error) {
 	named := len(s.Names()) > 0 // numbers can't collide, so they need no memory
-	for _, f := range s.folders {
+	for i, f := range s.folders {
 		place, err := f.place(index, v)
 		if err == nil && named {
 			err = s.reserve(index, place)
@@ -90,6 +85,9 @@ func (s *Set) Places(index int, v pattern.Values) (places []string, err error) {
 		}
 		if err != nil {
 			return nil, fmt.Errorf("--output for %s: %w", s.Describe(index), err)
+		}
+		if len(f.names) > 0 && f.record == nil && exists(place) {
+			s.folders[i].taken = append(f.taken, f.relative(place))
 		}
 		places = append(places, place)
 	}
@@ -126,18 +124,4 @@ func (s *Set) reserve(index int, place string) error {
 		}
 	}
 	return nil
-}
-
-// FilesAt returns the clean paths of the regular files at places, as far as they can be read.
-func FilesAt(places []string) map[string]bool {
-	files := make(map[string]bool)
-	for _, place := range places {
-		_ = filepath.WalkDir(place, func(name string, entry fs.DirEntry, err error) error { // the function never fails
-			if err == nil && entry.Type().IsRegular() {
-				files[filepath.Clean(name)] = true
-			}
-			return nil
-		})
-	}
-	return files
 }

@@ -17,15 +17,30 @@ var (
 	likeAnExpression = lazy.Regexp(`[:!|<>*+]|\w[(\[]`)
 	// modifier matches what other languages put after a name to format its value.
 	modifier = lazy.Regexp(`\s*[:!|\[].*`)
+	// formatted matches a name with a conversion or a format of Python, or with a format of a date.
+	formatted = lazy.Regexp(`^([^:!]+)(![rsa]|(![rsa])?:(%.+|(.?[<>^=])?[+-]?#?\d*[,_]?(\.\d+)?[bdeEfFgGnosxX%]?))$`)
+	// likeAnObject matches the inside of an object of JavaScript or jq.
+	likeAnObject = lazy.Regexp(`^ .* $|: `)
 )
 
 // seemsAColumn reports whether a name in braces, which follow the text before, was probably meant as a column.
 func seemsAColumn(name, before string, columns []string) bool {
-	return !likeAwk().MatchString(name) && (resembles(name, columns, 80) || !foreign().MatchString(before) && LikeAName(name))
+	isAName := !foreign().MatchString(before) && LikeAName(name)
+	return !likeAwk().MatchString(name) && (isAName || resembles(name, columns, 80) || hasFormat(name, columns))
+}
+
+// hasFormat reports whether a name is a column with a format, as in {id:03d}.
+func hasFormat(name string, columns []string) bool {
+	parts := formatted().FindStringSubmatch(name)
+	return parts != nil && isColumn(parts[1], columns)
+}
+
+func isColumn(name string, columns []string) bool {
+	return slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(column, name) })
 }
 
 // Stray returns the first braces in a word that are text, but may have been meant as a column or an escape, or else "".
-// They may also be code that works, so they deserve only a warning. The arguments are those of ForCells.
+// They may also be code that works, so the user can insist on them. The arguments are those of ForCells.
 func Stray(word string, known, columns []string) string {
 	isScript := strings.ContainsAny(braces().ReplaceAllString(word, ""), `"'(;`)
 	for _, at := range braces().FindAllStringIndex(word, -1) {
@@ -36,7 +51,8 @@ func Stray(word string, known, columns []string) string {
 		case found[1] == '{':
 			stray = !seemsAColumn(name, "", columns) && (resembles(name, columns, 50) || found != word && likeParallel().MatchString("{"+name+"}"))
 		case likeCode().MatchString(name) || !strings.ContainsFunc(name, unicode.IsLetter):
-		case resembles(name, columns, 50) || slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(column, bare) }):
+		case isScript && likeAnObject().MatchString(name) && !resembles(strings.TrimSpace(name), columns, 50):
+		case resembles(name, columns, 50) || isColumn(bare, columns):
 			stray = true
 		default:
 			stray = !foreign().MatchString(before) && !(isScript && likeAnExpression().MatchString(name))

@@ -29,6 +29,17 @@ func NewValues(line string, cells map[string]string) Values {
 	return v
 }
 
+// Of returns the cell of a column, or the line for "".
+func (v Values) Of(name string) string {
+	if name == "" {
+		return v.Line
+	}
+	if at := slices.Index(v.Columns, name); at >= 0 {
+		return v.Cells[at]
+	}
+	return ""
+}
+
 // ByColumn returns the cells by their columns.
 func (v Values) ByColumn() map[string]string {
 	cells := make(map[string]string, len(v.Cells))
@@ -96,6 +107,8 @@ func ForCells(word string, known, columns []string) (Pattern, error) {
 			write(found)
 		case slices.Contains(known, name):
 			p.texts, p.names = append(p.texts, ""), append(p.names, name)
+		case hasFormat(name, columns):
+			return p, fmt.Errorf("there is no column %s, and a cell can't be formatted: the columns are %s; if the braces are meant for the program, write {%[1]s}", found, List(columns))
 		default:
 			return p, fmt.Errorf("there is no column %s: the columns are %s; if the braces are meant for the program, write {%[1]s}", found, List(columns))
 		}
@@ -143,29 +156,24 @@ func (p Pattern) Prefix() string { return p.texts[0] }
 
 // String returns the word with {} or {column} in its places.
 func (p Pattern) String() string {
-	word := p.texts[0]
+	return p.Join(unchanged, func(name string) string { return "{" + name + "}" })
+}
+
+func unchanged(text string) string { return text }
+
+// Join returns the word with what the functions return for each of its texts, and for the name of each place.
+func (p Pattern) Join(text, place func(string) string) string {
+	word := text(p.texts[0])
 	for i, name := range p.names {
-		word += "{" + name + "}" + p.texts[i+1]
+		word += place(name) + text(p.texts[i+1])
 	}
 	return word
 }
 
 // Fill returns the word for an item.
-func (p Pattern) Fill(v Values) string {
-	return p.FillWith(v, func(value string) string { return value })
-}
+func (p Pattern) Fill(v Values) string { return p.Join(unchanged, v.Of) }
 
 // FillWith is like Fill, but passes each value through convert.
 func (p Pattern) FillWith(v Values, convert func(string) string) string {
-	word := p.texts[0]
-	for i, name := range p.names {
-		value := ""
-		if name == "" {
-			value = v.Line
-		} else if at := slices.Index(v.Columns, name); at >= 0 {
-			value = v.Cells[at]
-		}
-		word += convert(value) + p.texts[i+1]
-	}
-	return word
+	return p.Join(unchanged, func(name string) string { return convert(v.Of(name)) })
 }

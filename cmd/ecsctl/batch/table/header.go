@@ -142,17 +142,22 @@ func byShape(all []candidate) (header candidate, regular bool) {
 	return header, most > 1
 }
 
-// Resembles reports whether the first lines of a file look like a table with a header.
-func Resembles(lines string) bool {
-	if beginsAsJSON().MatchString(lines) || separatorLine().MatchString(lines) {
-		return true
+// Resembles reports whether the first lines of a file look like a table with a header. It is sure if the header has
+// names above numbers, or follows a line that names the separator.
+func Resembles(lines string) (resembles, sure bool) {
+	if separatorLine().MatchString(lines) {
+		return true, true
 	}
 	all := candidates(scanner{window: window{rest: lines}, line: 1}, usualSeparators)
 	if len(all) == 0 {
-		return false
+		return false, false
 	}
 	header, regular := byShape(all)
-	return regular && !slices.ContainsFunc(header.cells, func(name string) bool { return !columnName().MatchString(name) })
+	if !regular || slices.ContainsFunc(header.cells, func(name string) bool { return !columnName().MatchString(name) }) {
+		return false, false
+	}
+	first, err := header.body.next()
+	return true, err == nil && namesNumbers(header.record, first)
 }
 
 // isAligned reports whether each name in a header has a space before it, as in "id, name".

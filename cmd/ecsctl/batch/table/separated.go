@@ -14,12 +14,17 @@ var sumsRow = lazy.Regexp(`^(?i)\s*((grand )?totals?|sum|summe|gesamt):? *\n`)
 
 var isNumber = lazy.Regexp(`^\s*-?\d[\d.,]*\s*$`)
 
-// belongsToHeader reports whether the first row is probably a rule or has units. Units are text above a
-// number of the second row, in a row without numbers.
+// isUnit matches a cell that is empty, or has a unit in brackets, a currency or a rule.
+var isUnit = lazy.Regexp(`^\s*(\(\D+\)|\[[^\d"]+\]|[-+:]*---[-+:]*|[$€£%])?\s*$`)
+
+// belongsToHeader reports whether the first row is a rule or has units.
 func belongsToHeader(first, second record) bool {
-	if all := strings.Join(first.cells, ""); strings.Contains(all, "---") && strings.Trim(all, "-+: ") == "" {
-		return true
-	}
+	onlyUnits := !slices.ContainsFunc(first.cells, func(cell string) bool { return !isUnit().MatchString(cell) })
+	return onlyUnits && len(first.cells) > 1 || isBlank(first.cells[0]) && namesNumbers(first, second)
+}
+
+// namesNumbers reports whether a row without numbers has text above a number of the second row.
+func namesNumbers(first, second record) bool {
 	for i := range min(len(first.cells), len(second.cells)) {
 		if !isBlank(first.cells[i]) && isNumber().MatchString(second.cells[i]) {
 			return !slices.ContainsFunc(first.cells, isNumber().MatchString)
@@ -99,7 +104,9 @@ func (t *separated) readRows(body *scanner, most int) error {
 				continue
 			}
 		case t.rows == 1 && belongsToHeader(last, r):
-			t.note("line %d looks like units or a rule below the header, but is an item like every row", last.line)
+			t.doubt("line %d looks like units or a rule below the header, but would be an item: remove it", last.line)
+		case t.rows == 1 && namesNumbers(last, r):
+			t.note("line %d has text where the next row has a number, but is an item like every row", last.line)
 		}
 		if err := t.addRow(r, most); err != nil {
 			return err
@@ -110,19 +117,19 @@ func (t *separated) readRows(body *scanner, most int) error {
 		last = r
 	}
 	if joined > 0 {
-		t.note("a quote in line %d makes one item of several lines that each look like a row: if it is a part of the text, put its cell in quotes and double it", joined)
+		t.doubt("a quote in line %d makes one item of several lines that each look like a row: if it is a part of the text, put its cell in quotes and double it", joined)
 	}
 	switch {
 	case repeated > 0 && len(t.Columns) > 1:
 		t.note("the rows that repeat the header are left out, beginning with line %d", repeated)
 	case repeated > 0:
-		t.note("line %d repeats the header, but is an item like every row", repeated)
+		t.doubt("line %d repeats the header, but would be an item: remove it", repeated)
 	}
 	if t.short > 0 {
 		t.note("line %d has fewer cells than the header, but is an item like every row", t.short)
 	}
 	if sumsRow().MatchString(strings.Join(last.cells, "\n")) {
-		t.note("line %d looks like a row of totals, but is an item like every row", last.line)
+		t.doubt("line %d looks like a row of totals, but would be an item: remove it", last.line)
 	}
 	return nil
 }

@@ -36,7 +36,8 @@ type Table struct {
 	Columns []string // all names, as the file spells them; none if the file is empty
 	Header  []string // like Columns, but with "" for each column without a name; none for JSON Lines
 	Found   []string // those of Options.Wanted that the table has
-	Notes   []string // sentences for the user about lines that were left out or look wrong
+	Notes   []string // sentences for the user about lines that were left out or look odd
+	Doubts  []string // sentences about rows that are probably not meant as items
 
 	rows int
 	take func(found []string, row Row) error
@@ -125,4 +126,8 @@ func (t *Table) add(row Row, most int) error {
 
 func (t *Table) note(format string, args ...any) {
 	t.Notes = append(t.Notes, fmt.Sprintf(format, args...))
+}
+
+func (t *Table) doubt(format string, args ...any) {
+	t.Doubts = append(t.Doubts, fmt.Sprintf(format, args...))
 }

@@ -29,7 +29,7 @@ func wanting(names ...string) Options { return Options{Wanted: names, MaxRows: 1
 func TestSharedCases(t *testing.T) {
 	type example struct {
 		File, Separator, Note, Error string
-		Latin1                       bool
+		Latin1, Doubted              bool
 		HeaderLine                   int `json:"header_line"`
 		Columns                      []string
 		Rows                         [][]string
@@ -53,8 +53,8 @@ func TestSharedCases(t *testing.T) {
 			t.Errorf("%q: got %+v, %v, want %q", c.File, got, err, c.Rows)
 		case c.Lines != nil && !slices.EqualFunc(got.Rows, c.Lines, func(r Row, line int) bool { return r.Line == line }):
 			t.Errorf("%q: got %+v, want the lines %d", c.File, got.Rows, c.Lines)
-		case !regexp.MustCompile(c.Note).MatchString(strings.Join(got.Notes, "\n")):
-			t.Errorf("%q: got the notes %q, want %q", c.File, got.Notes, c.Note)
+		case !regexp.MustCompile(c.Note).MatchString(strings.Join(append(got.Notes, got.Doubts...), "\n")), c.Doubted != (got.Doubts != nil):
+			t.Errorf("%q: got the notes %q and the doubts %q, want %+v", c.File, got.Notes, got.Doubts, c)
 		}
 	}
 }
