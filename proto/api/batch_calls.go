@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"iter"
@@ -21,7 +21,6 @@ const storeWithin = 10 * time.Minute
 
 // SubmitBatch submits a batch, and returns when the cluster has stored all of it. The batch then
 // goes on without the caller. key is the idempotency key; if it is empty, the client generates one.
-// Arguments and variables must be valid UTF-8.
 func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchItem, key string) (*Batch, error) {
 	if len(items) > MaxBatchItems {
 		return nil, fmt.Errorf("a batch may have at most %d items, not %d: split it", MaxBatchItems, len(items))
@@ -75,23 +74,29 @@ func storeStreamed[T any](ctx context.Context, c *Client, q call, head any, item
 // encodePieces passes a body of the type BatchType to take, in pieces that are valid only during the call. head is its first line.
 func encodePieces(head any, items iter.Seq[BatchItem], take func([]byte) error) error {
 	const pieceSize = 256 << 10
-	var body bytes.Buffer
-	lines := json.NewEncoder(&body)
-	lines.SetEscapeHTML(false)
-	err := lines.Encode(head)
-	for item := range items {
-		if err == nil && body.Len() >= pieceSize {
-			if err := take(body.Bytes()); err != nil {
-				return err
-			}
-			body.Reset()
-		}
-		err = cmp.Or(err, lines.Encode(&item))
-	}
+	unescaped := jsontext.EscapeForHTML(false)
+	piece, err := encode(head, unescaped)
 	if err != nil {
 		return fmt.Errorf("encode batch: %w", err)
 	}
-	return take(body.Bytes())
+	piece = append(piece, '\n')
+	index := 0
+	for item := range items {
+		if len(piece) >= pieceSize {
+			if err := take(piece); err != nil {
+				return err
+			}
+			piece = piece[:0]
+		}
+		line, err := encode(&item, unescaped)
+		if err != nil {
+			return fmt.Errorf("encode the item with the index %d: %w", index, err)
+		}
+		piece = append(piece, line...)
+		piece = append(piece, '\n')
+		index++
+	}
+	return take(piece)
 }
 
 // store makes a call that creates a batch or a schedule. One try may take longer than the client's patience, which
@@ -150,7 +155,7 @@ func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
 // UpdateBatch changes the pace of a batch, or pauses or resumes it. Running programs continue. If the batch has
 // finished, halted or been cancelled, the error is a *Problem with the code CodeStale.
 func (c *Client) UpdateBatch(ctx context.Context, id string, change BatchUpdate) (*Batch, error) {
-	body, err := json.Marshal(change)
+	body, err := encode(change)
 	if err != nil {
 		return nil, fmt.Errorf("encode the change of a batch: %w", err)
 	}
@@ -167,7 +172,7 @@ func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error)
 
 // RetryBatchWith is like RetryBatch, but the new batch differs from the earlier one as changes says.
 func (c *Client) RetryBatchWith(ctx context.Context, id string, changes BatchRetry, key string) (*Batch, error) {
-	body, err := json.Marshal(changes)
+	body, err := encode(changes)
 	if err != nil {
 		return nil, fmt.Errorf("encode the changes of a retry: %w", err)
 	}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +28,7 @@ type SubmitOptions struct {
 // Task.Finished. A control node that stops answers early; the client then continues to
 // wait at another one.
 func (c *Client) Submit(ctx context.Context, r TaskRequest, o SubmitOptions) (*Task, error) {
-	body, err := json.Marshal(r)
+	body, err := encode(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode task: %w", err)
 	}

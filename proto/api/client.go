@@ -34,7 +34,8 @@ import (
 // MakeKey and MakeToken create something new each time. They are repeated
 // only if nothing can have been created; otherwise the error is an *Uncertain.
 //
-// A Client may be used concurrently. Errors that the service returned are *Problem.
+// A Client may be used concurrently. Errors that the service returned are *Problem. So is the error for a request with
+// text that is not UTF-8, which is never sent.
 type Client struct {
 	endpoints   []string
 	key, secret string
@@ -237,7 +238,7 @@ const answerWithin = 30 * time.Second
 // is nil.
 func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error) {
 	if q.from != nil {
-		if q.body, err = json.Marshal(q.from); err != nil {
+		if q.body, err = encode(q.from); err != nil {
 			return nil, err
 		}
 	}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -150,7 +149,7 @@ type KeyList struct {
 // the error is an *Uncertain. The key may then exist although its secret is lost: look
 // for it with Keys and revoke it.
 func (c *Client) MakeKey(ctx context.Context, r KeyRequest) (*Key, error) {
-	body, err := json.Marshal(r)
+	body, err := encode(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode key: %w", err)
 	}
@@ -177,7 +176,7 @@ func (c *Client) KeyDependents(ctx context.Context, id string) (*KeyDependents, 
 // RotateKey gives a key a new secret, which is only in this answer. A key without the role admin can rotate only
 // itself. If the answer is lost, the error is an *Uncertain, and an admin may have to rotate the key again.
 func (c *Client) RotateKey(ctx context.Context, id string, r KeyRotation) (*Key, error) {
-	body, err := json.Marshal(r)
+	body, err := encode(r)
 	if err != nil {
 		return nil, fmt.Errorf("encode the rotation of a key: %w", err)
 	}
@@ -187,7 +186,7 @@ func (c *Client) RotateKey(ctx context.Context, id string, r KeyRotation) (*Key,
 
 // UpdateKey changes the expiry, limits and ceilings of a key. Running tasks continue.
 func (c *Client) UpdateKey(ctx context.Context, id string, change KeyChange) (*Key, error) {
-	body, err := json.Marshal(change)
+	body, err := encode(change)
 	if err != nil {
 		return nil, fmt.Errorf("encode the change of a key: %w", err)
 	}

@@ -92,7 +92,7 @@ func commandPath(name string) string { return "/exec/" + url.PathEscape(name) }
 // starting returns the call that starts a command. The command has a name, so the call can be repeated.
 func starting(r ExecRequest) (call, error) {
 	r.Name = cmp.Or(r.Name, newKey())
-	body, err := json.Marshal(r)
+	body, err := encode(r)
 	if err != nil {
 		return call{}, fmt.Errorf("encode command: %w", err)
 	}

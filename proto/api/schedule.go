@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"net/http"
@@ -158,7 +157,7 @@ func (s ScheduleRef) call(method, action string) call {
 // is replaced keeps its last runs, and stays paused if it was.
 func (c *Client) ScheduleTask(ctx context.Context, r ScheduleRequest) (_ *Schedule, err error) {
 	q := ScheduleRef{Name: r.Name}.call(http.MethodPut, "")
-	if q.body, err = json.Marshal(r); err != nil {
+	if q.body, err = encode(r); err != nil {
 		return nil, fmt.Errorf("encode schedule: %w", err)
 	}
 	return store[Schedule](ctx, c, q)
@@ -229,7 +228,7 @@ type ScheduleAdoption struct {
 // webhook. The answer's Warning says if one was dropped, and which credentials the schedule still has.
 func (c *Client) AdoptSchedule(ctx context.Context, name string, r ScheduleAdoption) (_ *Schedule, err error) {
 	q := ScheduleRef{Name: name}.call(http.MethodPost, "/adopt")
-	if q.body, err = json.Marshal(r); err != nil {
+	if q.body, err = encode(r); err != nil {
 		return nil, fmt.Errorf("encode the adoption of a schedule: %w", err)
 	}
 	return fetchOrNil[Schedule](ctx, c, q)

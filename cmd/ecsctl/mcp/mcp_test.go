@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/cli/clitest"
@@ -20,6 +23,20 @@ func TestWrongFlags(t *testing.T) {
 		stdout, stderr, status := clitest.Commands(Command).Run(nil, "mcp", flag)
 		if status != cli.ExitUsage || stdout != "" || !strings.Contains(stderr, name) {
 			t.Errorf("%s: status %d, stdout %q, stderr %q", flag, status, stdout, stderr)
+		}
+	}
+}
+
+func TestTextThatJSONWouldChangeIsRefused(t *testing.T) {
+	session := defaultSession(t)
+	for _, text := range []string{"\xe4", `\ud83d`} {
+		arguments := json.RawMessage(`{"sandbox":"t1","path":"/a","content":"` + text + `"}`)
+		result, err := session.CallTool(t.Context(), &sdk.CallToolParams{Name: "write_file", Arguments: arguments})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if said := result.Content[0].(*sdk.TextContent).Text; !result.IsError || said != errNotText.Error() {
+			t.Errorf("%q: got %q", text, said)
 		}
 	}
 }

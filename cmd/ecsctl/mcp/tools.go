@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"sync"
@@ -85,9 +86,17 @@ func add[In, Out any](s *sdk.Server, t tools, call func(context.Context, In) (Ou
 	}, tool)
 }
 
+// errNotText refuses arguments in which the SDK has replaced something with U+FFFD.
+var errNotText = errors.New("an argument contains bytes that are not UTF-8, or half of a surrogate pair, so nothing was done")
+
 // addWithContent is add for a tool that may make the content of its response itself.
 func addWithContent[In, Out any](s *sdk.Server, t tools, call func(context.Context, In) (*sdk.CallToolResult, Out, error), tool *sdk.Tool) {
 	sdk.AddTool(s, tool, func(ctx context.Context, request *sdk.CallToolRequest, in In) (*sdk.CallToolResult, Out, error) {
+		arguments := jsontext.Value(request.Params.Arguments)
+		if len(arguments) > 0 && !arguments.IsValid(jsontext.AllowDuplicateNames(true)) {
+			var none Out
+			return nil, none, errNotText
+		}
 		var progress sync.WaitGroup
 		defer progress.Wait() // no notification may follow the response
 		ctx, cancel := context.WithTimeout(ctx, t.boxes.policy.answerWithin)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"maps"
@@ -38,6 +39,9 @@ func ParseMembers(body io.Reader, known map[string]any) error {
 // ReadMembers is ParseMembers for an object that has been split into its members.
 func ReadMembers(members map[string]json.RawMessage, known map[string]any) error {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if err := CheckText(members[name]); err != nil {
+			return Invalid("%.64s %v", name, err)
+		}
 		var value any
 		into, ok := known[name]
 		if !ok {
@@ -55,6 +59,14 @@ func ReadMembers(members map[string]json.RawMessage, known map[string]any) error
 		}
 	}
 	return nil
+}
+
+// CheckText refuses a JSON value with text that encoding/json would silently change to U+FFFD.
+func CheckText(value json.RawMessage) error {
+	if jsontext.Value(value).IsValid(jsontext.AllowDuplicateNames(true)) {
+		return nil
+	}
+	return errors.New("contains bytes that are not UTF-8, or half of a surrogate pair")
 }
 
 // asks reports whether the value of a member switches something on.

@@ -53,6 +53,16 @@ func TestTheAddressOfTheClusterMayEndWithASlash(t *testing.T) {
 	w.Want(200, "", "GET", "//files?path=/f", "", enter...)
 }
 
+func TestTextThatJSONWouldChangeIsRefused(t *testing.T) {
+	w := newE2BWorld(t, access.Key{ID: "ann"})
+	_, enter := w.Create("ann", `{"envVars":{"A":"\ud83d\ude00\ufffd"}}`)
+	unary := append([]string{"Content-Type", "application/json"}, enter...)
+	for _, text := range []string{"\xe4", `\ud83d`} {
+		w.Want(400, "envVars contains bytes", "POST", "/v2/sandboxes", `{"envVars":{"A":"`+text+`"}}`, apitest.E2BKey("ann")...)
+		w.Want(400, "not UTF-8", "POST", "/filesystem.Filesystem/MakeDir", `{"path":"/`+text+`"}`, unary...)
+	}
+}
+
 func TestASandboxGetsWhatItsCeilingsPermit(t *testing.T) {
 	w := newE2BWorld(t, access.Key{ID: "free"}, access.Key{ID: "ann",
 		Ceilings: access.Ceilings{Run: 2 * time.Minute, Memory: 100 << 20, Networks: []string{"none"}, Capabilities: []string{"CHOWN", "SYS_ADMIN"}}})

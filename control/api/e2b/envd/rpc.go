@@ -1,9 +1,11 @@
 package envd
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -112,11 +114,18 @@ func (jsonCodec) MarshalWrite(_ context.Context, to io.Writer, message any) erro
 
 // UnmarshalRead refuses unknown members, so that no option of a newer client is ignored.
 func (jsonCodec) UnmarshalRead(_ context.Context, from io.Reader, message any) error {
-	d := json.NewDecoder(from)
-	d.DisallowUnknownFields()
-	err := d.Decode(message)
+	var value json.RawMessage
+	err := json.NewDecoder(from).Decode(&value)
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF // Connect would take io.EOF for the end of the stream
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := e2b.CheckText(value); err != nil {
+		return fmt.Errorf("the message %w", err)
+	}
+	d := json.NewDecoder(bytes.NewReader(value))
+	d.DisallowUnknownFields()
+	return d.Decode(message)
 }
