@@ -61,6 +61,14 @@ class SharedCases(Case):
             self.assertEqual(extract(lambda: (yield self.tar_of(tree)), "/", str(self.dir / tree["name"])), [])
             self.check(tree, self.dir / tree["name"])
 
+    def test_distant_dates_are_kept(self):
+        tree = shared_cases("trees.json")[0]
+        for name, date in {"1960": -315_532_800, "2300": 10_413_878_400}.items():
+            self.CHANGED = date
+            self.assertEqual(extract(lambda: (yield self.tar_of(tree)), "/", str(self.dir / name)), [])
+            self.check(tree, self.dir / name)
+            self.check(tree, self.sent({"/": self.dir / name}, name + "-sent"))
+
     def test_a_file_with_a_wrong_size_is_sent_whole(self):
         for path in Path("/proc/version"), Path("/sys/devices/system/cpu/online"):
             with self.subTest(path):

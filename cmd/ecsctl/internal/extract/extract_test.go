@@ -183,6 +183,31 @@ func TestTreesAreExtracted(t *testing.T) {
 	})
 }
 
+func TestDistantDatesBecomeWhatTarMakesOfThem(t *testing.T) {
+	for _, year := range []int{1600, 1960, 2300, 9000} {
+		date := time.Date(year, 1, 2, 3, 4, 5, 0, time.UTC)
+		headers := []tar.Header{
+			{Typeflag: tar.TypeDir, Name: "out/directory/", Mode: 0o755, ModTime: date},
+			{Typeflag: tar.TypeReg, Name: "out/file", Mode: 0o644, ModTime: date},
+			{Typeflag: tar.TypeSymlink, Name: "out/link", Linkname: "file", ModTime: date},
+		}
+		ours, theirs := t.TempDir(), cases.Unpack(t, bytes.NewBuffer(tarOf(t, headers...)))
+		if err := copyOut(t, ours, headers...); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"directory", "file", "link"} {
+			got, err := os.Lstat(ours + "/" + name)
+			want, wantErr := os.Lstat(theirs + "/out/" + name)
+			if err := errors.Join(err, wantErr); err != nil {
+				t.Fatal(err)
+			}
+			if !got.ModTime().Equal(want.ModTime()) {
+				t.Errorf("a %s of %d is dated %v, want %v", name, year, got.ModTime(), want.ModTime())
+			}
+		}
+	}
+}
+
 func TestNoLinkLeadsOutThroughALinkOfTheUser(t *testing.T) {
 	for target, want := range map[string]error{"../data": extract.ErrLeadsOut, "/out/data/new": extract.ErrLeadsOut, "../sub/../file": nil} {
 		h := newHome(t)

@@ -23,7 +23,7 @@ func leadsOut(e entry) error {
 // when a directory is copied back to where it was sent from.
 func (t *tree) symlink(to string, e entry) error {
 	if there, err := t.root.Readlink(to); err == nil && filepath.ToSlash(there) == e.Linkname {
-		return setLinkTime(t.root.Name()+"/"+to, e.ModTime)
+		return setTime(t.root, to, e.ModTime)
 	}
 	target, inside := t.from.localTarget(e)
 	if !inside {
@@ -34,7 +34,7 @@ func (t *tree) symlink(to string, e entry) error {
 		if err := t.root.Symlink(filepath.FromSlash(target), name); err != nil {
 			return err
 		}
-		return setLinkTime(t.root.Name()+"/"+name, e.ModTime)
+		return setTime(t.root, name, e.ModTime)
 	})
 }
 

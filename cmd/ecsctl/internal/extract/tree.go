@@ -170,7 +170,7 @@ func (t *tree) setAttributes(name string, e entry) error {
 		}
 		mode |= there.Mode()&(fs.ModeSetgid|fs.ModeSticky) | e.FileInfo().Mode()&fs.ModeSticky
 	}
-	err := t.root.Chtimes(name, e.ModTime, e.ModTime)
+	err := setTime(t.root, name, e.ModTime)
 	if err == nil && !onWindows { // on Windows, a mode could only make the file read-only, which would break the next copy
 		err = t.root.Chmod(name, mode)
 	}
