@@ -246,13 +246,27 @@ func split(value string, windows bool) (src, dst string, mode fs.FileMode, err e
 	if windows && len(src) == 1 && unicode.IsLetter(rune(src[0])) { // as in C:/data, where DST is missing
 		return "", "", 0, fmt.Errorf(`%s: is a drive, so DST is missing; write .\%[1]s for a file of that name`, src)
 	}
-	dst, octal, given := strings.CutLast("/"+dst, ":")
-	if !given {
+	dst = "/" + dst
+	name, octal, given := strings.CutLast(dst, ":")
+	if !given || strings.Contains(octal, "/") {
 		return src, dst, 0, nil
 	}
+	mode, ok = parseMode(octal)
+	if !ok {
+		return "", "", 0, fmt.Errorf("the mode %q is not one like 0644; if it is a part of the name, "+
+			"write %s:0644 for a file or %[2]s/ for a directory", octal, dst)
+	}
+	return src, name, mode, nil
+}
+
+// parseMode parses the permissions at the end of a destination. A name may end with a colon and digits too, as in
+// log-12:30 or host:443. So an unusual mode counts only in its full form with a leading 0, such as 0030.
+func parseMode(octal string) (mode fs.FileMode, ok bool) {
 	bits, err := strconv.ParseUint(octal, 8, 32)
 	if err != nil || bits == 0 || bits > uint64(fs.ModePerm) {
-		return "", "", 0, fmt.Errorf("the mode %q is not one like 0644", octal)
+		return 0, false
 	}
-	return src, dst, fs.FileMode(bits), nil
+	owner, others := bits>>6, (bits>>3|bits)&7
+	isUsual := owner&4 != 0 && others&^owner == 0 // the owner may read, and do all that others may
+	return fs.FileMode(bits), isUsual || len(octal) >= len("0644")
 }

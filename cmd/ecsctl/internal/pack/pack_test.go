@@ -192,6 +192,26 @@ func TestDigestNoticesEverythingButTimes(t *testing.T) {
 	}
 }
 
+func TestTheEndOfANameIsNotTakenForAMode(t *testing.T) {
+	for value, want := range map[string]string{
+		"f:/job:755": "/job 755", "f:/job:0644": "/job 644", "f:/job:400": "/job 400", "f:/job:711": "/job 711",
+		"f:/job:0030": "/job 30", "f:/log-12:30:0644": "/log-12:30 644", "f:/12:30/": "/12:30/ 0", "f:/12:30/log": "/12:30/log 0",
+	} {
+		s, err := Parse(value)
+		if got := fmt.Sprintf("%s %o", s.Dst, uint32(s.Mode)); got != want {
+			t.Errorf("%s: got %s, %v, want %s", value, got, err, want)
+		}
+		if again, err := Parse(s.String()); again != s {
+			t.Errorf("%s: got %v, %v from %s", value, again, err, s)
+		}
+	}
+	for _, name := range []string{"/log-12:30", "/12:30:45", "/a:1", "/a:007", "/host:443", "/a:123", "/a:2024", "/a:ro", "/a:"} {
+		if _, err := Parse("f:" + name); err == nil || !strings.Contains(err.Error(), "write "+name+":0644") {
+			t.Errorf("%s: got %v, want a refusal with the right spelling", name, err)
+		}
+	}
+}
+
 // FuzzSplit: what is accepted has a source, an absolute destination and only permission bits.
 func FuzzSplit(f *testing.F) {
 	f.Add("a:b:/c:0644")
