@@ -41,8 +41,8 @@ func imagesLogin(e *cli.Env) *cobra.Command {
 and warm containers of your team, or of your key if it has no team, then use them unless they
 bring their own. Nobody can read the credentials back. Prefer a token that can only pull.
 
-Without flags, the command asks for the user name and the password. It stores them, checks
-them from this machine, and warns if the registry refuses them or cannot be reached.`,
+Without flags, the command asks for the user name and the password. It checks them from this
+machine, and stores nothing if the registry refuses them.`,
 		Example: `  ecsctl images login ghcr.io
   echo "$TOKEN" | ecsctl images login ghcr.io -u robot --password-stdin
   ecsctl images login docker.io --from-docker`}
@@ -70,6 +70,12 @@ them from this machine, and warns if the registry refuses them or cannot be reac
 		if err != nil {
 			return nil, err
 		}
+		warning := ""
+		if !o.noCheck {
+			if warning, err = checkLogin(ctx, o.registry, *auth); err != nil {
+				return nil, err
+			}
+		}
 		login, err := client.StoreLogin(ctx, o.registry, *auth)
 		if err != nil {
 			return nil, fmt.Errorf("store the credentials for %s: %w", o.registry, explained(err))
@@ -77,10 +83,8 @@ them from this machine, and warns if the registry refuses them or cannot be reac
 		if shortLived().MatchString(auth.Username) {
 			e.Say("warning: a token of this kind expires within hours, and the cluster cannot renew it")
 		}
-		if !o.noCheck {
-			if warning := checkLogin(ctx, o.registry, *auth); warning != "" {
-				e.Say("warning: %s", warning)
-			}
+		if warning != "" {
+			e.Say("warning: %s", warning)
 		}
 		return login, nil
 	}, func(login *api.Login) error {

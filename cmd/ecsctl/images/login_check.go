@@ -19,9 +19,9 @@ import (
 
 const loginTimeout = 10 * time.Second
 
-// checkLogin tries a login and returns a warning, or "" if the registry accepts it. It is never an error, because
-// the nodes may reach or trust a registry that this machine does not.
-func checkLogin(ctx context.Context, name string, auth api.RegistryAuth) string {
+// checkLogin tries a login and returns an error if the registry refuses it. Any other failure is only a warning,
+// because the nodes may reach or trust a registry that this machine does not.
+func checkLogin(ctx context.Context, name string, auth api.RegistryAuth) (warning string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	client := registry.NewClient(registry.Config{Log: slog.New(slog.DiscardHandler)})
@@ -29,13 +29,13 @@ func checkLogin(ctx context.Context, name string, auth api.RegistryAuth) string 
 	failure, failed := errors.AsType[*registry.Error](client.Open(loginTarget(name, auth)).LogIn(ctx))
 	switch {
 	case !failed:
-		return ""
+		return "", nil
 	case failure.Outcome == task.ImageDenied:
-		return name + " refuses these credentials, so tasks that use them will end as image_denied: " +
-			"check the user name and the password, and log in again"
+		return "", fmt.Errorf("%s refuses these credentials, so they were not stored: check the user name and "+
+			"the password, or add --no-check if the registry accepts them only from the nodes", name)
 	}
 	return fmt.Sprintf("the credentials could not be checked at %s from this machine (%s); "+
-		"--no-check leaves this step out", name, cli.Cell(failure.Err.Error()))
+		"--no-check leaves this step out", name, cli.Cell(failure.Err.Error())), nil
 }
 
 // loginTarget describes a login at the registry with the given name. Only a registry on this machine may lack TLS.

@@ -46,7 +46,7 @@ func TestAShortLivedTokenGetsAWarning(t *testing.T) {
 	}
 }
 
-func TestALoginIsTriedAndStoredAnyway(t *testing.T) {
+func TestALoginThatTheRegistryRefusesReplacesNothing(t *testing.T) {
 	hub := registry.New()
 	hub.RequireTokens(http.StatusUnauthorized)
 	hub.AddUser("me", "s3cret")
@@ -59,13 +59,13 @@ func TestALoginIsTriedAndStoredAnyway(t *testing.T) {
 	for _, handler := range []http.Handler{hub, basic} {
 		c, server := newCluster(t), httptest.NewServer(handler)
 		host := server.Listener.Addr().String()
-		if warning := checkLogin(t.Context(), host, api.RegistryAuth{Username: "me", Password: "s3cret"}); warning != "" {
-			t.Errorf("got %q for the right password", warning)
-		}
 		login := "images login -u me --password-stdin " + host
-		if c.expect(t, login, "s3cret2", 0, "warning: "+host+" refuses"); c.logins[host].Password != "s3cret2" {
-			t.Error("the login was not stored")
+		c.expect(t, login, "s3cret", 0, "")
+		c.expect(t, login, "s3cret2", 1, host+" refuses")
+		if c.logins[host].Password != "s3cret" {
+			t.Error("the working login was replaced")
 		}
+		c.expect(t, login+" --no-check", "s3cret2", 0, "")
 		server.Close()
 		c.expect(t, login, "s3cret", 0, "could not be checked")
 	}
@@ -92,7 +92,7 @@ func TestALoginUsesATokenServiceAtAnotherPrivateAddress(t *testing.T) {
 	}))
 	defer server.Close()
 	login := api.RegistryAuth{Username: "me", Password: "s3cret"}
-	if warning := checkLogin(t.Context(), server.Listener.Addr().String(), login); warning != "" {
-		t.Errorf("got %q for the right password", warning)
+	if warning, err := checkLogin(t.Context(), server.Listener.Addr().String(), login); warning != "" || err != nil {
+		t.Errorf("got %q, %v for the right password", warning, err)
 	}
 }
