@@ -19,6 +19,7 @@ import (
 	"ecs/control/store/secrets"
 	"ecs/internal/access"
 	"ecs/internal/task"
+	"ecs/internal/task/hint"
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 )
@@ -252,6 +253,11 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	}
 	if err := secrets.Admit(a.Sealer, sn.Secrets(), t, s.Secrets.Env, s.HeaderRules); err != nil {
 		return err
+	}
+	if s.ForkOf == "" { // a fork cannot change its variables
+		if err := hint.CheckProxy(&t.Spec, s.Secrets.Env); err != nil {
+			return err
+		}
 	}
 	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {
 		return err

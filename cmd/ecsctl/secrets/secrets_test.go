@@ -85,14 +85,21 @@ func TestTwoSecretsCannotShareAHeader(t *testing.T) {
 		"secret cannot be used", "leave out one")
 }
 
-func TestAProxyBesideAddedHeadersGetsAWarning(t *testing.T) {
+func TestAProxyBesideAddedHeadersIsRefusedIfMostProgramsFollowIt(t *testing.T) {
 	w := apitest.NewWorld(t)
 	node := *w.Snapshot().Node("a1")
 	node.Attributes = map[string]string{task.AttributeHosts: "true", task.AttributeHeaders: "true"}
 	w.Apply(state.Register{Node: node})
 	expect(t, w.URL, "hunter2", strings.Fields("secrets set A --host a.test --header X:{}"), 0)
-	const flags = " -d --secret A --allow-host a.test -e HTTPS_PROXY=http://me:hunter2@proxy.test busybox:1 true"
-	const warning = "requests to a.test that follow HTTPS_PROXY"
+	const shared = " -d --secret A --allow-host a.test "
+	for _, proxy := range []string{"-e HTTPS_PROXY=http://me:hunter2@proxy.test", "--secret-env all_proxy=hunter2"} {
+		expect(t, w.URL, "", strings.Fields("run"+shared+proxy+" busybox:1 true"), cli.ExitService, "NO_PROXY=a.test")
+		expect(t, w.URL, "item", strings.Fields("batch run"+shared+proxy+" busybox:1 true"), 1, "NO_PROXY=a.test")
+		expect(t, w.URL, "", strings.Fields("run"+shared+proxy+" --secret-env NO_PROXY=a.test busybox:1 true"), 0)
+	}
+	expect(t, w.URL, "", strings.Fields("run"+shared+"-e HTTPS_PROXY=p -e HTTPS_PROXY= busybox:1 true"), 0)
+	const flags = shared + "-e PIP_PROXY=http://me:hunter2@proxy.test busybox:1 true"
+	const warning = "requests to a.test that follow PIP_PROXY"
 	id := expect(t, w.URL, "", strings.Fields("run"+flags), 0, "warning: "+warning)
 	expect(t, w.URL, "", strings.Fields("tasks show "+id), 0, warning)
 	expect(t, w.URL, "item", strings.Fields("batch run"+flags), 0, "warning: "+warning)
