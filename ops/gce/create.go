@@ -77,9 +77,6 @@ func (m *Manager) checkCreate(ctx context.Context, p *Packages) ([]*Instance, er
 	if err != nil {
 		return nil, pf.stop(err)
 	}
-	if len(all) == 0 {
-		pf.add(errors.Join(m.d.misspelled...))
-	}
 	m.blueprint.keepZonesOf(all)
 	others := pf.checkResources(ctx, m.blueprint.foundation(ctx))
 	stored, err := m.blueprint.storedScales(ctx)

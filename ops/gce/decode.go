@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ecs/internal/lazy"
 	"ecs/internal/text"
 	"ecs/internal/text/textfile"
 )
@@ -22,8 +23,9 @@ var obsolete = map[string]string{
 	"ecs_docker_image_version": "ECS is installed from packages; see --packages",
 }
 
-// protectiveKeys are the keys whose misspelling stops the creation of a cluster, instead of causing a warning.
-var protectiveKeys = []string{"subnetwork", "internal", "allow_from", "gvisor"}
+// remark matches the unknown keys that are no misspelling. JSON has no comments, so people write notes or disable a
+// setting in this way.
+var remark = lazy.Regexp(`^[_#/]|^notes?$`)
 
 // keys returns where the value of each key belongs.
 func (d *Deployment) keys() map[string]any {
@@ -189,12 +191,10 @@ func (r *reader) unknown(key, within string, line int, keys map[string]any) {
 	if within == "" && slices.Contains([]string{"subnet", "network", "vpc"}, key) {
 		meant = "subnetwork"
 	}
-	if meant != "" {
+	if meant != "" && !remark().MatchString(key) {
 		hint = fmt.Sprintf("; did you mean %s?", meant)
-		if slices.Contains(protectiveKeys, meant) {
-			r.misspelled = append(r.misspelled,
-				fmt.Errorf("the key %s in line %d is unknown, and would leave the cluster less protected%s", key, line, hint))
-		}
+		r.misspelled = append(r.misspelled, fmt.Errorf("the key %s%s in line %d is unknown%s "+
+			"Correct it, or write _%[2]s if it is meant to have no effect", within, key, line, hint))
 	}
 	r.warn("line %d: the unknown key %s%s is ignored%s", line, within, key, hint)
 }

@@ -48,7 +48,7 @@ type Deployment struct {
 
 	Public     Public
 	Warnings   []string // about the file, for people
-	misspelled []error  // unknown keys that resemble one of protectiveKeys
+	misspelled []error  // unknown keys that resemble a known one; no machine is made from such a file
 	ignored    []string // the unknown keys at the top of the file
 }
 

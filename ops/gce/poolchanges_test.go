@@ -205,6 +205,16 @@ func TestAMisspelledKeyRemovesNoPool(t *testing.T) {
 	c.expect("default 0 has 0")
 }
 
+func TestNoMachineIsMadeFromAFileWithAMisspelledKey(t *testing.T) {
+	c := newPooled(t, "")
+	c.edit(`, "egress_denny": ["203.0.113.0/24"]`)
+	const want = "did you mean egress_deny? Correct it, or write _egress_denny"
+	wantError(t, c.manager(c.d).Upgrade(t.Context(), packages(t, "1.0"), c.fleet, false), want)
+	_, err := c.manager(c.d).Create(t.Context(), packages(t, "1.0"), false)
+	wantError(t, err, want)
+	c.upgradeTo(`, "_spot": true, "note": "for the crawlers"`)
+}
+
 // Release 1.4.0 has written no poolsFile, and has given its agents no labelPool.
 func TestAClusterFromBeforePoolsIsUpgraded(t *testing.T) {
 	for more, want := range map[string]string{"": "default 1..2 has 1", withPools(largePool): "default 1..2 has 1, large 0..2 has 0"} {

@@ -86,6 +86,7 @@ func (pf *preflight) checkDeployment(ctx context.Context, p *Packages) error {
 		pf.project.say("warning: %s", w)
 	}
 	pf.add(err)
+	pf.add(errors.Join(pf.d.misspelled...))
 	pf.d.pools = pf.d.listed.complete(pf.d)
 	for _, kind := range pf.d.pools {
 		pf.add(errors.Join(p.fit(kind.MachineType), kind.setup.load(kind.image)))
