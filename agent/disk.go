@@ -50,9 +50,9 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 		Ended:     m.ended,
 		Adopted:   m.IsAdopted(),
 		Log:       m.Log(),
-		Kill: func(reason string) {
+		Kill: func(reason string, cause disk.Cause) {
 			// The error is ignored: do fails only after the supervisor has stopped, and then no attempt is running.
-			_ = s.do(func() { stopForDisk(m.Runner, reason) })
+			_ = s.do(func() { stopForDisk(m, reason, cause) })
 		},
 	}
 	for _, l := range s.damage.Layers(image.ID) {
@@ -66,13 +66,17 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 }
 
 // stopForDisk ends an attempt because its files or its image take too much disk space. If the program has not started
-// yet, the outcome is task.Interrupted, so that the task may run on another node.
-func stopForDisk(r *runner.Runner, reason string) {
-	if r.Container() == nil {
-		r.Stop(&runner.Stopped{Outcome: task.Interrupted, Reason: reason}, 0)
-		return
+// yet, or if other files have filled the disk, the outcome is task.Interrupted, so that the task may run on another node.
+func stopForDisk(m *attempt, reason string, cause disk.Cause) {
+	stop := &runner.Stopped{Outcome: task.Interrupted, Reason: reason}
+	switch {
+	case m.Container() == nil:
+	case cause == disk.OthersFiles && !m.spec.Idle && m.spec.RetriesAfterLoss():
+		stop.Reason = "the program was killed, although other files took most of the space: " + reason
+	default:
+		stop.Outcome, stop.Reason = task.Exited, "the program was killed: "+reason
 	}
-	r.Stop(&runner.Stopped{Outcome: task.Exited, Reason: "the program was killed: " + reason}, 0)
+	m.Stop(stop, 0)
 }
 
 // imageUsers tells the image cache which images the node's containers use. It implements images.Users.

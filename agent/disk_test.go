@@ -85,6 +85,25 @@ func TestWhoFillsTheDiskIsEnded(t *testing.T) {
 	})
 }
 
+func TestAnEvictedTaskIsRetriedUnlessItHasFilledTheDisk(t *testing.T) {
+	onDisk(t, 4*gib, func(c *cluster) {
+		small := command("write 600000000;sleep 1h")
+		small.InfrastructureRetries = 2
+		id := c.assign("small", small)
+		time.Sleep(5 * time.Second)
+		c.engine.disk.Store(gib / 2)
+		r := c.result(id, time.Minute).result
+		if r.Outcome != task.Interrupted || r.HasExit || !strings.Contains(r.Reason, "other files took most") {
+			t.Errorf("got %+v, want an infrastructure failure", r)
+		}
+	})
+	onDisk(t, 60*gib, func(c *cluster) {
+		fills := command("write 64000000000;sleep 1h")
+		fills.InfrastructureRetries = 2
+		wantKilled(t, c.result(c.assign("fills", fills), time.Minute).result, "it had written most")
+	})
+}
+
 // In this test, the disk is filled by files that belong to no task. The agent must not kill any program, because that
 // would not free the space. A program that then fails on its own is retried, if its task allows retries.
 func TestAProgramThatFailsOnADiskFullOfOtherFilesIsRetried(t *testing.T) {

@@ -25,7 +25,8 @@
 // A task can also be evicted to make space for a reservation, if the requesting task has no other node to go to. The
 // evicted task's owner must use more space than the requester would use afterwards.
 //
-// To evict an ordinary task, the Manager ends it. To evict a sandbox, the Manager kills its writing processes, blocks
+// To evict an ordinary task, the Manager ends it. The task is retried unless it has filled the disk itself.
+// To evict a sandbox, the Manager kills its writing processes, blocks
 // its writes, and gives it a grace period for deleting files. That period is 5 minutes, or at most 10 seconds if other
 // owners need the node. The sandbox is ended only if the space is still needed afterwards.
 //

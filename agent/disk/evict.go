@@ -140,7 +140,7 @@ func (u usage) evictVictim() []Action {
 	if victim.IsSandbox && s.hasGrace(victim) {
 		return u.blockSandboxes()
 	}
-	return []Action{{Step: EndTask, Index: u.victim, Reason: u.whyEnded()}}
+	return []Action{{Step: EndTask, Index: u.victim, Reason: u.whyEnded(), Cause: u.whoseFiles()}}
 }
 
 // mustWaitForScans reports whether unfinished scans of the tasks' files could change which task is evicted. Choosing

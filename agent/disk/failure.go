@@ -19,7 +19,7 @@ type Failure struct {
 	SaysNoSpace bool
 }
 
-// Cause says whether a full disk has caused a Failure, and if so, whose files have filled the disk.
+// Cause says whether a full disk has caused a Failure or an eviction, and if so, whose files have filled the disk.
 type Cause int
 
 // These are the possible causes of a Failure.
@@ -100,13 +100,7 @@ func (h *history) explains(f Failure) bool {
 	return wasFull || wasLow && f.SaysNoSpace
 }
 
-// whoseFiles decides whether the disk was filled by the failed task's own files or by other files. If that is unclear,
-// it returns OthersFiles, which allows a retry. A needless retry does less harm than a task that fails for good.
-//
-// The failed task is at fault only if both of these hold:
-//
-//   - Its owner's tasks have together written more than half of what was on the disk when it was fullest.
-//   - The failed task has written at least half as much as its owner's largest other task.
+// whoseFiles decides whether the disk, when it was fullest, was filled by the failed task's own files or by other files.
 func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount) Cause {
 	r := h.lacking()
 	own := written.atLeast(h.writers[failed].written).of(r)
@@ -119,6 +113,17 @@ func (h *history) whoseFiles(failed task.AttemptID, owner string, written Amount
 		}
 	}
 	used := h.lowest.Size.minus(h.lowest.Free).of(r)
+	return blame(used, ofOwner, own, largestOfOwner)
+}
+
+// blame decides whether a task has filled a disk. If that is unclear, it returns OthersFiles, which allows a retry. A
+// needless retry does less harm than a task that fails for good.
+//
+// The task is at fault only if both of these hold:
+//
+//   - Its owner's tasks together occupy more than half of what is used on the disk.
+//   - The task itself occupies at least half as much as its owner's largest task.
+func blame(used, ofOwner, own, largestOfOwner int64) Cause {
 	ownerHasFilled := 2*ofOwner > used
 	if ownerHasFilled && 2*own >= largestOfOwner {
 		return OwnFiles

@@ -85,7 +85,7 @@ func (e enforcer) enforceLimits(ctx context.Context) (headroom int64) {
 		if t.Sandbox != nil {
 			e.updateRestriction(ctx, t)
 		} else if t.exceedsLimit() {
-			e.end(t, "it had "+t.describeExcess())
+			e.end(t, "it had "+t.describeExcess(), OwnFiles)
 		}
 		if t.Limit > 0 {
 			headroom = min(headroom, t.Limit-t.written.Bytes)
@@ -124,7 +124,7 @@ func (e enforcer) updateRestriction(ctx context.Context, t *tracked) {
 		}
 	case r.endAbove > 0 && size > r.endAbove:
 		e.end(t, fmt.Sprintf("it had written %s into its container's files, "+
-			"and kept writing although it was stopped %d times", rounded(t.written.Bytes), r.kills))
+			"and kept writing although it was stopped %d times", rounded(t.written.Bytes), r.kills), OwnFiles)
 	case r.kills > 0 && size <= r.lowest+growthTolerance:
 		// Nothing more is needed, because the files have hardly grown since processes were last killed.
 	case t.exceedsLimit():
@@ -187,12 +187,12 @@ func (e enforcer) unblock(ctx context.Context, t *tracked) {
 }
 
 // endForEviction ends a task because the node needs the disk space that the task uses.
-func (e enforcer) endForEviction(t *tracked, why string) {
+func (e enforcer) endForEviction(t *tracked, why string, cause Cause) {
 	t.evictionBegan = time.Now()
-	e.end(t, why)
+	e.end(t, why, cause)
 }
 
-func (e enforcer) end(t *tracked, why string) {
+func (e enforcer) end(t *tracked, why string, cause Cause) {
 	t.Log.Warn("ending a program because of what it has written",
 		"bytes", t.written.Bytes, "inodes", t.written.Inodes, "free", e.scanner.disk.Free.Bytes)
 	t.endedAt = time.Now()
@@ -201,5 +201,5 @@ func (e enforcer) end(t *tracked, why string) {
 	// added to the disk since then. Overestimating is safer: if the size were too low, the agent would expect this kill
 	// to free too little space, and might needlessly evict a second task.
 	t.written = t.written.plus(e.scanner.diskWrites.minus(t.diskWritesAtScan))
-	t.Kill(why)
+	t.Kill(why, cause)
 }

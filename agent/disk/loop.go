@@ -242,7 +242,7 @@ func (l *loop) decideFor(v volume, tasks []*tracked) (unhealthy problem) {
 		case BlockSandbox:
 			enforcer{&l.scanner}.blockForEviction(l.ctx, tasks[a.Index], a.Resource)
 		case EndTask:
-			enforcer{&l.scanner}.endForEviction(tasks[a.Index], a.Reason)
+			enforcer{&l.scanner}.endForEviction(tasks[a.Index], a.Reason, a.Cause)
 		}
 	}
 	return unhealthy

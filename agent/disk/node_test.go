@@ -235,7 +235,7 @@ func (p *program) LayerSize(context.Context) (written runtime.Written, err error
 	return written, nil
 }
 
-func (p *program) kill(reason string) {
+func (p *program) kill(reason string, _ Cause) {
 	p.node.with(func() {
 		p.reason = reason
 		p.node.events = append(p.node.events, "kill "+p.owner)

@@ -49,8 +49,8 @@ type Attempt struct {
 	Ended  bool
 	// Adopted is true if the attempt has been running since before the agent restarted.
 	Adopted bool
-	// Kill ends the attempt because it takes too much disk space.
-	Kill func(reason string)
+	// Kill ends the attempt because it takes too much disk space. cause says whether the task itself is to blame.
+	Kill func(reason string, cause Cause)
 	Log  *slog.Logger
 }
 

@@ -147,6 +147,8 @@ type Action struct {
 	Resource Resource
 	// Reason explains the action to users. It is set only for StopTakingTasks and EndTask.
 	Reason string
+	// Cause says whose files have filled the disk. It is set only for EndTask.
+	Cause Cause
 }
 
 // hasStep reports whether any of the actions has one of the steps.

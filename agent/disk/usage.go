@@ -151,6 +151,21 @@ func (u usage) chooseVictim() int {
 	return victim
 }
 
+// whoseFiles decides whether the task chosen for eviction has filled the disk. It may merely be the largest task on a
+// disk that something else has filled, such as an operator's files.
+func (u usage) whoseFiles() Cause {
+	s := u.state
+	owner := s.Tasks[u.victim].Owner
+	var largestOfOwner int64
+	for i := range s.Tasks {
+		if s.Tasks[i].Owner == owner && !s.Tasks[i].ended() {
+			largestOfOwner = max(largestOfOwner, u.byTask[i])
+		}
+	}
+	used := s.Size.minus(s.Free).of(u.resource)
+	return blame(used, u.byOwner[owner]+u.endedByOwner[owner], u.byTask[u.victim], largestOfOwner)
+}
+
 // mostWritten adds up what each owner's running tasks have written, and returns the largest of these totals.
 func (u usage) mostWritten() (most int64) {
 	for _, written := range u.writtenByOwner {

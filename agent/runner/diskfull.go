@@ -64,7 +64,7 @@ func explainByDisk(ctx context.Context, manager *disk.Manager, a *Assignment,
 		return
 	}
 	result.Reason = reason + ", mostly because of files that this task had not written"
-	if a.Spec.Delivery == task.AtMostOnce || a.Spec.InfrastructureRetries == 0 {
+	if !a.Spec.RetriesAfterLoss() {
 		return
 	}
 	if result.ExitCode == 0 {

@@ -40,6 +40,11 @@ func (s *Spec) ProgramFailed(r *Result) bool {
 	return false
 }
 
+// RetriesAfterLoss reports whether the task allows any retry after an attempt that the infrastructure has failed.
+func (s *Spec) RetriesAfterLoss() bool {
+	return s.Delivery != AtMostOnce && s.InfrastructureRetries > 0
+}
+
 // Pause returns how long a task waits before its program is run again after the given
 // number of failures: RetryBackoff, doubled each time up to five minutes (or
 // RetryBackoff, if that is more), plus up to half of that as jitter. The jitter is

@@ -46,6 +46,22 @@ func TestImagesLeaveAFullDiskButTheOperatorsStay(t *testing.T) {
 	s.contains(s.metrics(s.Agents()[0]), "ecs_disk_free_inodes{path=")
 }
 
+func TestATaskThatIsEvictedForTheOperatorsFilesMovesToAnotherNode(t *testing.T) {
+	s := newStage(t, 2)
+	s.prints("nodes", "drain", "a2")
+	script := `[ $ECS_ATTEMPT = 1 ] || exit 0; fallocate -l 40000000 /data; touch /written; sleep 300`
+	id := s.prints("run", "-d", s.app, "sh", "-c", script)
+	s.prints("exec", id, "sh", "-c", "until [ -e /written ]; do sleep 0.1; done")
+	s.prints("nodes", "undrain", "a2")
+	repair := s.takeBytes()
+	defer repair()
+	got := s.Await(t, id, 2*time.Minute)
+	if harness.CodeOf(got) != "0" || got.NodeName != "a2" {
+		t.Errorf("got %s on %s after the attempts %+v, want a success on a2", got.Outcome, got.NodeName, got.Attempts)
+	}
+	s.contains(got.Attempts[0].Reason, "other files took most")
+}
+
 // hog starts a sandbox for a new team, and runs a script in the sandbox to fill the disk. The script's exit code is
 // only logged, because the agent may kill the script for writing too much.
 func (s *stage) hog(script func() string) (team *stage, box string) {
