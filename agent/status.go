@@ -130,6 +130,9 @@ func (a *Agent) Describe() *task.Node {
 	if engine.KeepsHoles {
 		attributes[task.AttributeHoles] = "true"
 	}
+	if engine.NoDiskLimit {
+		attributes[task.AttributeDiskLimit] = "false"
+	}
 	if engine.Direct != "" {
 		attributes[task.AttributeDirect] = engine.Direct
 	} else if engine.DirectWhy != "" {

@@ -154,7 +154,7 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 		before.Egress != engine.Egress || before.Exec != engine.Exec || (before.DirectWhy == "") != (engine.DirectWhy == "") || before.DirectEgressWhy != engine.DirectEgressWhy ||
 		(before.GVisorWhy == "") != (engine.GVisorWhy == "") || before.Setuid != engine.Setuid ||
 		before.GVisorSetuid != engine.GVisorSetuid || before.PullsImages != engine.PullsImages ||
-		before.KeepsHoles != engine.KeepsHoles ||
+		before.KeepsHoles != engine.KeepsHoles || before.NoDiskLimit != engine.NoDiskLimit ||
 		!slices.Equal(before.GPUs, engine.GPUs) || before.GPUsWhy != engine.GPUsWhy) {
 		wait.Notify(h.featuresChanged)
 	}

@@ -71,6 +71,8 @@ type Engine struct {
 	// Layers is the directory under which the containers' writable layers are stored, if that is outside Dir. An
 	// example is /var/lib/containerd, when Docker uses containerd's image store. Otherwise Layers is empty.
 	Layers string
+	// NoDiskLimit is true if the agent runs tasks but cannot enforce their disk limits, because it cannot read Dir or Layers.
+	NoDiskLimit bool
 	// Unfit, if set, is the reason why the node should take no tasks although the engine works.
 	Unfit string
 	// Egress is true if tasks can use NetworkEgress. That mode allows outgoing connections, except to the cluster's own

@@ -20,6 +20,8 @@ type Field struct {
 	// Without describes the other nodes.
 	Attribute string
 	Without   Phrase
+	// Presumed means that a node offers the feature unless it has registered Attribute as "false".
+	Presumed bool
 }
 
 // Phrase describes one node or many in the explanation of why a task waits. Detail follows both forms.

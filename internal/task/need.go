@@ -37,12 +37,25 @@ const (
 	AllFeatures            = ^Features(0)
 )
 
-// FeatureFields are the entries of Fields that have an attribute, the oldest first.
+// FeatureFields are the entries of Fields that have an attribute, the oldest first, and then diskLimitField.
 var FeatureFields = func() []Field {
 	all := slices.DeleteFunc(slices.Clone(Fields), func(f Field) bool { return f.Attribute == "" })
 	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.Since, b.Since) })
-	return all
+	return append(all, diskLimitField)
 }()
+
+// AttributeDiskLimit is the registration attribute that is "false" for a node that cannot enforce Resources.Disk.
+const AttributeDiskLimit = "disk_limit"
+
+// diskLimitField keeps tasks with a disk limit from nodes that cannot enforce it. It is not in Fields, because the limit
+// is older than this rule, and must not be refused in earlier log versions.
+var diskLimitField = Field{Name: "resources.disk", Since: 11, Attribute: AttributeDiskLimit, Presumed: true,
+	Used: func(t *Task) bool { return t.Spec.Resources.Disk != 0 },
+	Without: Phrase{One: "can't enforce a disk limit", Many: "can't enforce a disk limit",
+		Detail: " (resources.disk needs an agent that can read Docker's data directory, usually as root)"}}
+
+// featureDiskLimit is the bit of diskLimitField. It moves when Fields grows, so it must never be stored.
+var featureDiskLimit = Features(1) << (len(FeatureFields) - 1)
 
 // Features returns the features that the task needs.
 func (t *Task) Features() (needed Features) {
@@ -57,11 +70,16 @@ func (t *Task) Features() (needed Features) {
 // Lacks returns the features in f that the node does not offer.
 func (n *Node) Lacks(f Features) Features {
 	for i := range FeatureFields {
-		if f&(1<<i) != 0 && n.Attributes[FeatureFields[i].Attribute] == "true" {
+		if f&(1<<i) != 0 && n.offers(&FeatureFields[i]) {
 			f &^= 1 << i
 		}
 	}
 	return f
+}
+
+func (n *Node) offers(f *Field) bool {
+	value := n.Attributes[f.Attribute]
+	return value == "true" || f.Presumed && value != "false"
 }
 
 // Oldest returns the entry of the oldest feature in f, which must not be empty.

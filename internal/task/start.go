@@ -81,7 +81,7 @@ func WorkOf(t *Task, o Outcome) Work {
 	case o.OfRegistry():
 		return Work{Owner: t.Owner, Registry: t.Spec.Registry()}
 	case o == Interrupted || o == StartFailed:
-		return Work{Owner: t.Owner, Image: t.Spec.PinnedImage(), Features: t.Features()}
+		return Work{Owner: t.Owner, Image: t.Spec.PinnedImage(), Features: t.Features() &^ featureDiskLimit}
 	}
 	return Work{Owner: t.Owner, Image: t.Spec.PinnedImage()}
 }

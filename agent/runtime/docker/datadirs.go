@@ -28,18 +28,24 @@ type dataDirs struct {
 func (d *dataDirs) unfit(dirs ...string) string {
 	for _, dir := range dirs {
 		switch {
-		case dir == "" || visible(dir) && unix.Access(dir, unix.R_OK|unix.X_OK) == nil:
+		case readable(dir):
 		case !visible(dir) && existsBelow(d.machine, dir):
 			return fmt.Sprintf("the agent's unit hides the engine's directory %s, so the agent can't enforce disk limits or keep that disk from filling up; "+
 				"run `systemctl edit ecs-agent`, set `ProtectHome=no` and an empty `InaccessiblePaths=` below [Service], and restart the agent", dir)
 		default:
 			d.warned.Do(func() {
-				d.log.Warn("the agent can't see the engine's directory, so it can't enforce disk limits or keep that disk from filling up; "+
+				d.log.Warn("the agent can't see the engine's directory, so it takes no tasks with a disk limit, and can't keep that disk from filling up; "+
 					"run the agent as root, where that directory has the same path as for the engine", "dir", dir)
 			})
 		}
 	}
 	return ""
+}
+
+// readable reports whether this process can read a directory of the engine. An empty name stands for one that the engine
+// does not have.
+func readable(dir string) bool {
+	return dir == "" || visible(dir) && unix.Access(dir, unix.R_OK|unix.X_OK) == nil
 }
 
 // visible reports whether this process sees a directory. systemd hides one by mounting an empty

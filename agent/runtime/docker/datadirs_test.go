@@ -24,6 +24,9 @@ func TestOnlyAHiddenDirectoryMakesANodeUnfit(t *testing.T) {
 	}{{"seen", false, 0}, {"hidden", true, 0}, {"covered", true, 0}, {"link", true, 0}, {"elsewhere", false, 1}} {
 		var log bytes.Buffer
 		d, dir := &dataDirs{machine: machine, log: slog.New(slog.NewTextHandler(&log, nil))}, filepath.Join(own, tt.dir)
+		if got := readable(dir); got != (tt.dir == "seen") {
+			t.Errorf("%s: got readable %v", tt.dir, got)
+		}
 		for range 2 {
 			if got := d.unfit(own, "", dir); (got != "") != tt.unfit || tt.unfit && !strings.Contains(got, dir) {
 				t.Errorf("%s: got the reason %q, want one that names the directory: %v", tt.dir, got, tt.unfit)

@@ -64,6 +64,8 @@ func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
 	e.PullsImages = pullSettingsOf(f.Info).OnlyEngineReaches()
 	e.KeepsHoles = f.layerDirs != ""
 	e.Unfit = d.data.unfit(e.Dir, e.Layers)
+	// If the node is unfit, tasks with a disk limit wait for its repair like all others, instead of being refused.
+	e.NoDiskLimit = e.Unfit == "" && !(readable(e.Dir) && readable(e.Layers))
 	e.Description = fmt.Sprintf("Docker %s, %s, API %s, cgroup v%s", e.Version, imageStore(f.Info), e.APIVersion, f.CgroupVersion)
 	return e, f, nil
 }

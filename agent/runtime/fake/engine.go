@@ -35,6 +35,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/runtime"
@@ -47,6 +48,9 @@ const defaultNode = "node"
 
 // Engine is a container engine on one machine. It is safe for concurrent use.
 type Engine struct {
+	// NoDiskLimit is reported as runtime.Engine.NoDiskLimit.
+	NoDiskLimit atomic.Bool
+
 	mu struct {
 		sync.Mutex
 		containers   map[containerName]*container

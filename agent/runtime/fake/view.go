@@ -51,7 +51,8 @@ func (v view) Probe(ctx context.Context) (runtime.Engine, error) {
 		return runtime.Engine{}, err
 	}
 	return runtime.Engine{Description: "fake engine", Version: "1", APIVersion: "1", MilliCPU: 64_000, Memory: 64 << 30,
-		Egress: true, Hosts: true, Headers: true, Exec: true, Setuid: true, Saves: true, GPUs: v.e.offeredGPUs()}, nil
+		Egress: true, Hosts: true, Headers: true, Exec: true, Setuid: true, Saves: true, GPUs: v.e.offeredGPUs(),
+		NoDiskLimit: v.e.NoDiskLimit.Load()}, nil
 }
 
 func (v view) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
