@@ -70,6 +70,7 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.life.abandon(lease.ErrLapsed)
 	}
 	result.Outputs = r.collection.collect(result.Outcome, r.upload)
+	result.Usage = exit.Usage
 	mayRetry := r.assigned.Spec.MayRetry(result)
 	r.setRetention(mayRetry)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
@@ -90,7 +91,7 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.times.endedAt = time.Now()
 	}
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
-	result.Usage, result.RefusedHosts, result.ArgsDropped = exit.Usage, r.hosts.Refused(), exit.ArgsDropped
+	result.RefusedHosts, result.ArgsDropped = r.hosts.Refused(), exit.ArgsDropped
 	if r.assigned.Spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // Reason is used only to truncate an overlong user name.
 	}

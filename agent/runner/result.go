@@ -77,8 +77,9 @@ func resultOfExit(exit runtime.Exit) *task.Result {
 	}
 	result := &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: exit.Code, Signal: exit.Signal, Reason: exit.Shortage}
 	if exit.Usage.OOMKills > 0 && exit.Shortage == "" {
-		// The kernel killed one of the container's processes, but the program went on and exited by itself.
-		result.Reason = "one of its processes was killed because the container was out of memory"
+		// The kernel killed one of the container's processes, but the program went on and exited by itself. The leader
+		// decides whether the task has failed.
+		result.Reason = task.OOMKillReason
 	}
 	return result
 }

@@ -75,6 +75,7 @@ func parseSpec(o *strictjson.Fields, r *Request) {
 	}
 	s.Datasets = datasets(o, s)
 	parseResources(o, s)
+	s.AllowOOMKills = o.Bool("allow_oom_kills")
 	if nested := o.Object("timeouts"); nested != nil {
 		s.Timeouts = parseTimeouts(nested)
 	}
@@ -108,7 +109,7 @@ func renderSpec(s *task.Spec) api.Spec {
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
 		OnDeadline: renderOnDeadline(s), AutoResume: s.AutoResume, SaveEvery: api.Duration(s.SaveEvery), PublicPorts: s.PublicPorts, PortHost: s.PortHost,
 		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs, CreateOutputs: s.CreateOutputs,
-		Resources: renderResources(s.Resources), Timeouts: renderTimeouts(s.Timeouts),
+		Resources: renderResources(s.Resources), AllowOOMKills: s.AllowOOMKills, Timeouts: renderTimeouts(s.Timeouts),
 		Delivery: string(s.Delivery), Retry: renderRetry(s), Lease: api.Duration(s.Lease),
 		Placement: renderPlacement(s.Placement), Priority: s.Priority,
 		HasRegistryAuth: s.HasAuth, MaxOutput: api.Size(s.MaxOutput), MaxOutputs: api.Size(s.MaxOutputs),

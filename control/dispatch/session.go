@@ -298,6 +298,10 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 		result.Attempt, result.Node = attempt.Attempt, s.node
 		result.RefusedHosts = wire.ToReportedHosts(st.GetResult().GetRefusedHosts())
 		checkStored(&result, s.cfg.Objects.Enabled())
+		sn := s.cfg.Snapshot()
+		if t := sn.UnfinishedTask(attempt.Task); t != nil {
+			judgeKills(&result, &t.Spec, sn.LogVersion())
+		}
 		cmd = state.Finish{AttemptID: attempt, Node: s.node, Result: result, Timings: timings, StartedAt: wire.ToTime(st.GetStartedAt())}
 	} else {
 		cmd = state.Progress{AttemptID: attempt, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}

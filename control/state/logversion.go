@@ -155,6 +155,9 @@ const LogVersionAccessRules = 10
 // LogVersionGPUs is the first log version with GPUs in a node's capacity, and with a ceiling on them.
 const LogVersionGPUs = 10
 
+// LogVersionOOMKills is the first log version with task.Spec.AllowOOMKills.
+const LogVersionOOMKills = 11
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

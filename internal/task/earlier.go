@@ -100,7 +100,7 @@ func (s *Spec) MayRetry(r *Result) bool {
 	if r.Outcome.Infrastructure() {
 		return s.Delivery != AtMostOnce
 	}
-	return s.ProgramRetries > 0 && s.ProgramFailed(r)
+	return s.ProgramRetries > 0 && (s.ProgramFailed(r) || s.FailsByKill(r))
 }
 
 // RetriesWithin returns how long the retries of a task can take if each uses up its time limits. The result is at most MaxRetention.

@@ -71,6 +71,8 @@ var Fields = []Field{
 	setuidField(IsolationGVisor, AttributeGVisorSetuid, " in gVisor (allow_setuid needs a runsc that has --allow-suid and is installed with it; or run the task as root)"),
 	// It is often a default, which must not keep a sandbox from any node. Task.SaveError tells if the agent cannot save.
 	{Name: "save_every", Since: 9, Used: func(t *Task) bool { return t.Spec.SaveEvery != 0 }, AnyAgent: true},
+	// The leader decides whether a kill fails a task, and every agent reports the kills.
+	{Name: "allow_oom_kills", Since: 11, Used: func(t *Task) bool { return t.Spec.AllowOOMKills }, AnyAgent: true},
 	{Name: "auto_resume", Since: 8, Used: func(t *Task) bool { return t.Spec.AutoResume }, AnyAgent: true},
 	{Name: "public_ports", Since: 8, Used: func(t *Task) bool { return len(t.Spec.PublicPorts) > 0 }, AnyAgent: true},
 	{Name: "port_host", Since: 8, Used: func(t *Task) bool { return t.Spec.PortHost != "" }, AnyAgent: true},

@@ -77,6 +77,8 @@ type Spec struct {
 	// AllowSetuid lets sudo and other setuid programs gain the privileges that root would have in this task.
 	// It needs SetuidCaps.
 	AllowSetuid bool
+	// AllowOOMKills lets the task succeed although processes were killed. See Spec.FailsByKill.
+	AllowOOMKills bool
 
 	// Stdin is the program's whole standard input.
 	Stdin     []byte

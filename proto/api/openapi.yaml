@@ -3428,7 +3428,7 @@ paths:
                 value: {docker_image: 'ecs-demo/busybox:1', cmd: [echo, hello]}
       responses: &v1responses
         '201':
-          description: The program has ended. If it ran out of memory, the exit code is 137.
+          description: The program has ended. With the outcome `oom_killed`, the exit code is 137.
           headers:
             X-ECS-Truncated: {description: 'The streams that were truncated, in the form `stdout=<bytes>, stderr=<bytes>`', schema: {type: string}}
             Server-Timing: {description: 'The durations of the task''s steps', schema: {type: string}}
@@ -3835,7 +3835,7 @@ components:
       x-enumDescriptions:
         exited: The program exited, with the code in `exit_code`.
         timed_out: The program was still running after `timeouts.run`.
-        oom_killed: The program exceeded its memory limit.
+        oom_killed: The program was killed for memory, or exited with 0 after another process was.
         cancelled: A caller cancelled the task.
         image_not_found: The image does not exist.
         image_denied: The registry refused access to the image.
@@ -3986,6 +3986,7 @@ components:
           description: 'The limits of each process, as for `docker run --ulimit`. For example, `nofile=1024:2048` sets the soft and the hard limit of open files, and `memlock=-1` removes both limits of locked memory.'
         capabilities: {enum: [none, docker], description: 'With `docker`, a program that runs as root has the Linux capabilities that Docker gives every container. The default is `none`.'}
         cap_add: {type: array, items: {type: string}, description: 'Additional Linux capabilities, such as `NET_RAW`. `ALL` stands for all capabilities that a task may have, which are Docker''s default capabilities.'}
+        allow_oom_kills: {type: boolean, description: 'Lets the task succeed if its program exits with 0 although another process was killed for memory, or in a shortage of its node. A sandbox does not need this field.'}
         allow_setuid: {type: boolean, description: 'Lets `sudo`, other setuid programs and files with capabilities gain the privileges that root has in this task, and no more. This needs the capabilities `SETGID` and `SETUID`. Unless `cap_add` has both, the default of `capabilities` therefore becomes `docker`. A file that is marked with a capability which the task lacks cannot be executed. In gVisor, this field needs a runsc with `--allow-suid`.'}
         network: {enum: [none, egress, hosts], description: 'The task''s network mode. With `none`, which is the default, the task has no network. With `egress`, the program can open connections to other hosts. With `hosts`, it can connect only to the hosts in `allow_hosts`.'}
         allow_hosts: {type: array, maxItems: 1000, items: {type: string}, description: 'The egress allowlist, which names the hosts that the task may reach, such as `example.com`, `*.example.org:22` or `192.0.2.0/24`. A name without a port allows the ports 80 and 443. Even an empty list makes `hosts` the default of `network`. No other network mode can have an allowlist.'}
@@ -4332,7 +4333,7 @@ components:
           properties:
             cpu: {$ref: '#/components/schemas/Duration', description: The CPU time that was used}
             memory_peak: {$ref: '#/components/schemas/Size', description: 'The highest use of memory, including cached files and the memory for starting the container. The field is absent on nodes with cgroup v2 and a kernel before 5.19.'}
-            oom_kills: {type: integer, description: 'How many processes were killed because memory ran out. The program itself may have continued.'}
+            oom_kills: {type: integer, description: 'How many processes were killed because memory ran out.'}
             pids_refused: {type: integer, description: 'How many processes and threads could not be created because of the limit `resources.pids`'}
         image_digest: {type: string, description: 'The digest of the image that ran. For a stored image, the field is set as soon as the task is accepted.'}
         image_user: {type: string, description: 'The user that the image names. The field is set only if the task has run and names no user of its own.'}
@@ -4563,6 +4564,7 @@ components:
         ulimits: {type: array, items: {type: string}, description: 'The limits of each process, as for `docker run --ulimit`'}
         capabilities: {enum: [docker], description: 'A program that runs as root has the Linux capabilities that Docker gives every container. If the field is absent, the program has only the capabilities in `cap_add`.'}
         cap_add: {type: array, items: {type: string}, description: 'Additional Linux capabilities, such as `NET_RAW`'}
+        allow_oom_kills: {type: boolean, description: 'Killed processes do not fail the task'}
         allow_setuid: {type: boolean, description: '`sudo` and other setuid programs work'}
         network: {enum: [none, egress, hosts], description: 'The task''s network mode. With `egress`, the program can open connections to other hosts. With `hosts`, it can connect only to the hosts in `allow_hosts`.'}
         allow_hosts: {type: array, items: {type: string}, description: 'The hosts that a task with the network `hosts` may reach now. If the field is absent, such a task may reach no host.'}
@@ -6124,7 +6126,7 @@ components:
       additionalProperties: false
       required: [exitCode, stdout, stderr]
       properties:
-        exitCode: {type: integer, description: 'The program''s exit code. The code is 137 if the program ran out of memory.'}
+        exitCode: {type: integer, description: 'The program''s exit code. The code is 137 with the outcome `oom_killed`.'}
         stdout: {type: string, contentEncoding: base64, description: 'The standard output in base64. The header `X-ECS-Truncated` says whether the output was truncated.'}
         stderr: {type: string, contentEncoding: base64, description: 'The standard error in base64. The header `X-ECS-Truncated` says whether the output was truncated.'}
     LinksV1:

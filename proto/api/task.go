@@ -73,6 +73,8 @@ type TaskRequest struct {
 	StopSignal string `json:"stop_signal,omitempty"`
 	// AllowSetuid lets sudo and other setuid programs work. It implies CapabilitiesDocker, unless CapAdd has SETGID and SETUID.
 	AllowSetuid bool `json:"allow_setuid,omitempty"`
+	// AllowOOMKills lets the task succeed if its program exits with 0 although another process was killed for memory.
+	AllowOOMKills bool `json:"allow_oom_kills,omitempty"`
 
 	Resources    Resources         `json:"resources,omitzero"`
 	Ulimits      []string          `json:"ulimits,omitempty"`      // name=soft:hard, as for docker run
@@ -244,6 +246,7 @@ type Spec struct {
 	Capabilities    string            `json:"capabilities,omitempty"` // docker, or absent for none
 	CapAdd          []string          `json:"cap_add,omitempty"`
 	AllowSetuid     bool              `json:"allow_setuid,omitempty"`
+	AllowOOMKills   bool              `json:"allow_oom_kills,omitempty"`
 	Network         string            `json:"network"`
 	Isolation       string            `json:"isolation,omitempty"` // gvisor, or absent for the default
 	Timeouts        Timeouts          `json:"timeouts"`
@@ -384,8 +387,7 @@ type Usage struct {
 	// MemoryPeak is the highest use of memory, with cached files. It is 0 if the node's
 	// kernel does not say.
 	MemoryPeak Size `json:"memory_peak,omitzero"`
-	// OOMKills is how many processes were killed because memory ran out. The program may
-	// have continued.
+	// OOMKills is how many processes were killed because memory ran out. See TaskRequest.AllowOOMKills.
 	OOMKills int64 `json:"oom_kills,omitzero"`
 	// PidsRefused is how many processes and threads were refused at the limit Resources.Pids.
 	PidsRefused int64 `json:"pids_refused,omitzero"`

@@ -25,7 +25,7 @@ func samples() []api.TaskRequest {
 			Outputs: []string{"/out"}, CreateOutputs: true, MaxOutputs: 2 << 20, MaxOutput: 3 << 20,
 			Resources: api.Resources{CPU: 500, CPULimit: 2000, Memory: 512 << 20, MemoryReservation: 128 << 20, Pids: 99, Shm: 4 << 20, Disk: 5 << 20},
 			Ulimits:   []string{"nofile=100:200"}, Capabilities: api.CapabilitiesDocker, CapAdd: []string{"KILL"}, AllowSetuid: true,
-			Network: "egress", Isolation: api.IsolationGVisor,
+			AllowOOMKills: true, Network: "egress", Isolation: api.IsolationGVisor,
 			Timeouts:  api.Timeouts{Queue: 21 * second, Pull: 22 * second, Run: 23 * second, Total: 24 * second, Grace: new(25 * second)},
 			Retry:     api.Retry{Infrastructure: new(5), Program: 2, OnExitCodes: []int{7}, Backoff: 26 * second},
 			Placement: api.Placement{Zones: []string{"z"}, Spread: "pack", Constraints: []string{"disk!=hdd"}},
@@ -60,7 +60,7 @@ var (
 		Identities.Name Identities.Audience Identities.HasDefault Identities.TokenURL Identities.HeadersOnly
 		Secrets SecretEnvNames HasAuth Stdin StdinSize OpenStdin TTY TTYSize.Rows TTYSize.Cols
 		Files.Path Files.Mode Files.Content Files.Size FilesTar FilesTarSize AwaitFiles
-		AwaitReader AwaitMachine MaxOutput MaxOutputs Outputs CreateOutputs`)
+		AwaitReader AwaitMachine MaxOutput MaxOutputs Outputs CreateOutputs AllowOOMKills`)
 )
 
 // notParsed are the fields of task.Spec that a control node sets itself.
@@ -78,7 +78,7 @@ var commandLines = []string{
 		--identity vault=https://vault.example.com
 		--stop-signal SIGINT --exec --file tree:/in --output /out --create-outputs --max-outputs 2MiB --max-output 3MiB
 		--cpu-reservation 0.5 --cpus 2 --memory 512MiB --memory-reservation 128MiB --pids-limit 99 --shm-size 4MiB --disk 5MiB
-		--ulimit nofile=100:200 --cap-add default,KILL --allow-setuid --network egress --isolation gvisor
+		--ulimit nofile=100:200 --cap-add default,KILL --allow-setuid --allow-oom-kills --network egress --isolation gvisor
 		--queue-timeout 21s --pull-timeout 22s --timeout 23s --total-timeout 24s --stop-timeout 25s
 		--retry 5 --retry-program 2 --retry-on 7 --backoff 26s --zone z --spread pack --constraint disk!=hdd
 		--lease 27s --retention 28s --priority 9 --label a=b --registry-user ann
@@ -152,5 +152,6 @@ var notAudited = []exception{
 		HeaderRules.Host HeaderRules.Header HeaderRules.Keep`,
 		"the record names the secrets that a task uses, and the hosts that it may reach"},
 	{"Spec.Labels", "they only help the owner to find the task"},
+	{"Spec.AllowOOMKills", "it changes only the task's outcome"},
 	{"API", "the record has the path of the request"},
 }

@@ -41,10 +41,6 @@ func TestRunFeelsLikeDockerRun(t *testing.T) {
 	if _, errOut, code = c.Ecsctl("run", "--cap-add", "default", harness.Busybox, "chown", "1000", "/tmp"); code != 0 {
 		t.Errorf("Docker's capabilities: got %q exit %d", errOut, code)
 	}
-	out, errOut, code = c.Ecsctl("run", "-m", "32MiB", harness.Busybox, "sh", "-c", "tail /dev/zero | cat; echo done")
-	if out != "done\n" || code != 0 || !strings.Contains(errOut, "killed at the memory limit of 32MiB: try a higher --memory") {
-		t.Errorf("child out of memory: got %q %q exit %d, want a word about it", out, errOut, code)
-	}
 	const many = "for i in $(seq 400); do sleep 60 & done; echo all"
 	if out, errOut, _ = c.Ecsctl("run", harness.Busybox, "sh", "-c", many); out != "" || !strings.Contains(errOut, "limit of 256 processes and threads, which can be up to 4096: try a higher --pids-limit") {
 		t.Errorf("400 processes: got %q %q, want the limit and its flag", out, errOut)

@@ -102,7 +102,8 @@ func TestV1ProgramThatRunsOutOfMemoryExitsWith137(t *testing.T) {
 	t.Parallel()
 	needsNetwork(t)
 	c := sharedCluster(t)
-	got := c.v1(t, 0, harness.Busybox, "dd", "if=/dev/zero", "of=/dev/null", "bs=1500M", "count=1")
+	// The shell outlives dd, and exits with 0.
+	got := c.v1(t, 0, harness.Busybox, "sh", "-c", "dd if=/dev/zero bs=1500M count=1 | wc -c")
 	if got.ExitCode != 137 {
 		t.Errorf("got exit %d with %s, want 137", got.ExitCode, got.Stderr)
 	}

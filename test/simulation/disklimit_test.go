@@ -25,8 +25,8 @@ func TestATaskWithADiskLimitRunsOnlyWhereTheLimitHolds(t *testing.T) {
 			ids = append(ids, c.submit(limited))
 		}
 		for _, id := range ids {
-			if got := c.finished(id); got.NodeName != c.Agents[1].Name() || len(got.Attempts) != 1 {
-				t.Errorf("got the attempts %+v, want one on the second agent", got.Attempts)
+			if got := c.finished(id); got.NodeName != "a2" || len(got.Attempts) != 1 {
+				t.Errorf("got the attempts %+v, want one on a2", got.Attempts)
 			}
 		}
 

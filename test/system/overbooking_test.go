@@ -266,6 +266,11 @@ func TestOverbookedTasksStayWithinTheAgentsCapacity(t *testing.T) {
 		t.Errorf("a killed child: got %s (%s) and the hint %q", got.Outcome, got.Reason, got.Hint)
 	}
 
+	got := run("(" + much + "); exit 0")
+	if got.Outcome != api.OutcomeOOMKilled || !strings.Contains(got.Reason, "reservation of 16MiB") {
+		t.Errorf("a killed child that the program ignores: got %s (%s)", got.Outcome, got.Reason)
+	}
+
 	// System V shared memory outlives its process, and the agent does not remove it.
 	if err := further.Close(t.Context()); err != nil {
 		t.Fatal(err)

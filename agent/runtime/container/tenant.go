@@ -52,7 +52,7 @@ func (t tenant) Warn(reason string) error {
 
 // WasWarned implements runtime.Tenant.
 func (t tenant) WasWarned() bool {
-	_, at := t.c.dir.lastShortage()
+	_, at := t.c.dir.shortages()
 	return !at.IsZero()
 }
 
@@ -69,10 +69,15 @@ func (t tenant) Evict() {
 // shortageOf returns the text for exit.Shortage. The text explains that processes of the task were killed because the
 // node ran short of a resource. It is "" if there is no such shortage to report.
 func (c *container) shortageOf(exit runtime.Exit) string {
-	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 && exit.Code == 0 {
-		return ""
+	warnings, at := c.dir.shortages()
+	reason := ""
+	for _, warning := range warnings {
+		// The latest warning explains the exit, except that nothing may hide a kill from a program that seems to have
+		// succeeded.
+		if exit.Code != 0 || !task.IsShortageKill(reason) {
+			reason = warning
+		}
 	}
-	reason, at := c.dir.lastShortage()
 	if task.IsShortage(reason) && (exit.Code != KilledCode || exit.StartedAt.Add(exit.Run).Sub(at) < shortageExplains) {
 		return reason
 	}
@@ -99,16 +104,14 @@ func (h Dir) addShortage(reason string) error {
 	return errors.Join(err, f.Chmod(0o644), f.Close())
 }
 
-// lastShortage returns the latest warning to the task's owner about a lack of resources, such as why the agent has
-// killed processes of the task. It also returns when the warning was written. The warnings are kept in a file, one per
-// line. If that file does not exist, lastShortage returns zero values.
-func (h Dir) lastShortage() (reason string, at time.Time) {
+// shortages returns the warnings to the task's owner about a lack of resources, the latest one last. It also returns when
+// that one was written. If there are none, it returns zero values.
+func (h Dir) shortages() (warnings []string, at time.Time) {
 	path := filepath.Join(h.Path, initwire.Shortages)
 	info, err := os.Stat(path)
 	if err != nil {
-		return "", at
+		return nil, at
 	}
-	text, _ := os.ReadFile(path) // If the read fails, the task's result merely lacks an explanation.
-	lines := strings.TrimSuffix(string(text), "\n")
-	return lines[strings.LastIndexByte(lines, '\n')+1:], info.ModTime()
+	text, _ := os.ReadFile(path) // The agent has written the file itself, so only a broken disk fails the read.
+	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n"), info.ModTime()
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
@@ -19,9 +20,23 @@ func TestShortagesStayBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		info, err := os.Stat(filepath.Join(dir.Path, initwire.Shortages))
-		if got, _ := dir.lastShortage(); err != nil || info.Size() > maxShortages || got != why[:initwire.MaxShortage-1] {
+		got, _ := dir.shortages()
+		if err != nil || info.Size() > maxShortages || got[len(got)-1] != why[:initwire.MaxShortage-1] {
 			t.Fatalf("line %d: got %q in %+v, %v", i, got, info, err)
 		}
+	}
+}
+
+func TestALaterWarningHidesNoKillFromASuccess(t *testing.T) {
+	const kill = task.ShortOfMemory + ", so one of its processes was killed"
+	c := &container{dir: Dir{Path: t.TempDir()}}
+	for _, warning := range []string{kill, task.ShortOfPids + ", so it may have fewer for now"} {
+		if err := c.dir.addShortage(warning); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := c.shortageOf(runtime.Exit{}); got != kill {
+		t.Errorf("got %q, want the kill", got)
 	}
 }
 

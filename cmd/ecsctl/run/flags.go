@@ -96,6 +96,8 @@ func (o *options) table() []flag {
 
 		{"memory m", &o.memory, "/resources/memory", "memory `SIZE`, reservation and limit (default 256MiB)"},
 		{"memory-reservation", &o.memoryReservation, "/resources/memory_reservation", "reserve only `SIZE` of the memory, if the cluster allows that; above it, the task may lose a process when its node runs short"},
+		{"allow-oom-kills", &r.AllowOOMKills, "/allow_oom_kills",
+			"let the task succeed if its program exits with 0 although another process was killed for memory"},
 		{"cpus", &o.cpus, "/resources/cpu /resources/cpu_limit", "`N` CPUs, reservation and limit (default: reservation 0.25, or 0.01 with --idle, and limit 1)"},
 		{"cpu-reservation", &o.cpuReservation, "", "reserve `N` CPUs, so that --cpus is only the limit"},
 		{"gpus", &o.gpus, "/resources/gpus", "`N` whole GPUs, which no other task uses meanwhile"},

@@ -20,7 +20,7 @@ var taskGroups = []FlagGroup{
 	{"Container Flags", "entrypoint workdir user env-file identity cap-add allow-setuid isolation"},
 	{"Image Flags", "pull pull-timeout with-registry-auth registry-user"},
 	{"File and Result Flags", "dataset follow-links create-outputs max-output max-outputs retention label webhook"},
-	{"Resource Flags", "gpus cpu-reservation memory-reservation disk shm-size pids-limit ulimit"},
+	{"Resource Flags", "gpus cpu-reservation memory-reservation allow-oom-kills disk shm-size pids-limit ulimit"},
 	{"Retry Flags", "retry-program retry-on backoff halt retry at-most-once key"},
 	{"Timeout Flags", "total-timeout queue-timeout stop-timeout stop-signal lease"},
 	{"Schedule Flags", "schedule time-zone overlap"},

@@ -148,6 +148,9 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	if r.Shm != 0 {
 		s.Line("Shared memory", r.Shm.String())
 	}
+	if spec.AllowOOMKills {
+		s.Line("Kills for memory", "allowed")
+	}
 	if r.Disk != 0 {
 		s.Line("Disk", "at most "+r.Disk.String())
 	}
@@ -271,7 +274,7 @@ func showUsage(s cli.Sheet, u *api.Usage) {
 	}
 	s.Line("Used", text)
 	if u.OOMKills > 0 {
-		s.Line("Killed for memory", strconv.FormatInt(u.OOMKills, 10)+" processes")
+		s.Line("Killed for memory", strconv.FormatInt(u.OOMKills, 10)+" of its processes")
 	}
 	if u.PidsRefused > 0 {
 		s.Line("Refused", strconv.FormatInt(u.PidsRefused, 10)+" processes and threads, at the limit of pids")

@@ -182,6 +182,8 @@ func (r taskRow) ending() string {
 	case r.Outcome == api.OutcomeOOMKilled && r.Spec.Resources.MemoryReservation != 0:
 		// The node may have run out of memory before the task reached its own limit.
 		return r.Reason
+	case r.Outcome == api.OutcomeOOMKilled && r.Signal == "" && r.Reason != "":
+		return r.Reason // The killed process was not the program itself.
 	case r.Outcome == api.OutcomeOOMKilled:
 		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"
 	case r.Outcome == api.OutcomeTimedOut:

@@ -50,6 +50,9 @@ func forOutcome(t *api.Task, stderr []byte) []Hint {
 	if t.Outcome != api.OutcomeExited || t.ExitCode == nil {
 		return forImage(t)
 	}
+	if *t.ExitCode == 0 && t.Spec.AllowOOMKills {
+		return nil
+	}
 	if strings.HasPrefix(t.Reason, task.ShortOfMemory) {
 		return []Hint{{"one of its processes was killed because " + task.ShortOfMemory, "a higher --memory-reservation", "a higher resources.memory_reservation"}}
 	}

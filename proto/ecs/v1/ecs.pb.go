@@ -704,6 +704,7 @@ type Spec struct {
 	Identities            []*Identity            `protobuf:"bytes,380,rep,name=identities,proto3" json:"identities,omitempty"`                                         // since log version 10
 	Datasets              []*DatasetMount        `protobuf:"bytes,420,rep,name=datasets,proto3" json:"datasets,omitempty"`                                             // since log version 10
 	Gpus                  int64                  `protobuf:"varint,421,opt,name=gpus,proto3" json:"gpus,omitempty"`                                                    // since log version 10
+	AllowOomKills         bool                   `protobuf:"varint,460,opt,name=allow_oom_kills,json=allowOomKills,proto3" json:"allow_oom_kills,omitempty"`           // since log version 11
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1289,6 +1290,13 @@ func (x *Spec) GetGpus() int64 {
 		return x.Gpus
 	}
 	return 0
+}
+
+func (x *Spec) GetAllowOomKills() bool {
+	if x != nil {
+		return x.AllowOomKills
+	}
+	return false
 }
 
 // DatasetMount is task.DatasetMount.
@@ -20265,7 +20273,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x8d\x15\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb6\x15\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -20361,7 +20369,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"identities\x18\xfc\x02 \x03(\v2\x10.ecs.v1.IdentityR\n" +
 	"identities\x121\n" +
 	"\bdatasets\x18\xa4\x03 \x03(\v2\x14.ecs.v1.DatasetMountR\bdatasets\x12\x13\n" +
-	"\x04gpus\x18\xa5\x03 \x01(\x03R\x04gpus\x1a9\n" +
+	"\x04gpus\x18\xa5\x03 \x01(\x03R\x04gpus\x12'\n" +
+	"\x0fallow_oom_kills\x18\xcc\x03 \x01(\bR\rallowOomKills\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +

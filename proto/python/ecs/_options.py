@@ -133,6 +133,8 @@ class TaskOptions(TypedDict, total=False):
     """The memory limit, 256 MiB by default."""
     memory_reservation: Size
     """How much memory the task reserves, if the cluster allows overcommit."""
+    allow_oom_kills: bool
+    """Lets the task succeed if its program exits with 0 although another process was killed for memory."""
     shm: Size
     """The size of /dev/shm."""
     disk: Size

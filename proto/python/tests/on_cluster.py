@@ -55,6 +55,12 @@ class Tasks(Case):
     def test_a_command_is_optional(self):
         self.assertEqual(self.client.run(IMAGE, entrypoint=["echo", "hi"]).text, "hi\n")
 
+    def test_a_kill_for_memory_fails_a_task(self):
+        pipeline = sh("tail /dev/zero | wc -l")
+        result = self.client.run(IMAGE, pipeline, memory="32MiB")
+        self.assertRaisesRegex(ecs.TaskFailed, "oom_killed: .*limit of 32MiB", result.check)
+        self.client.run(IMAGE, pipeline, memory="32MiB", allow_oom_kills=True).check()
+
     def test_the_cluster_knows_the_options(self):
         spec = self.client.run(
             IMAGE, ["true"], entrypoint=[], workdir="/", user="0", pull="never", cpu=0.1, cpu_limit=1,
