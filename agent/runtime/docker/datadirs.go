@@ -34,7 +34,8 @@ func (d *dataDirs) unfit(dirs ...string) string {
 				"run `systemctl edit ecs-agent`, set `ProtectHome=no` and an empty `InaccessiblePaths=` below [Service], and restart the agent", dir)
 		default:
 			d.warned.Do(func() {
-				d.log.Warn("the agent can't see the engine's directory, so it takes no tasks with a disk limit, and can't keep that disk from filling up; "+
+				d.log.Warn("the agent can't see the engine's directory, so it takes no tasks with a disk limit, "+
+					"and can't keep that disk from filling up; "+
 					"run the agent as root, where that directory has the same path as for the engine", "dir", dir)
 			})
 		}
