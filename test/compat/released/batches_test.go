@@ -28,11 +28,38 @@ func (c *revived) checkBatches(ctx context.Context, t *testing.T) {
 		if b.Finished() {
 			continue
 		}
+		if b.IdempotencyKey == pausedBatch {
+			c.resume(ctx, t, b)
+		}
 		const want = "argument.variable.secret.input.sent\n"
 		page, err := c.client.BatchResults(ctx, b.ID, api.ResultOptions{After: b.Counts.Items - 1, Wait: time.Minute})
 		if err != nil || len(page.Results) != 1 || page.Results[0].Stdout == nil || page.Results[0].Stdout.Data != want {
 			t.Errorf("the last item of %s: got %v %v, want the output %q", b.IdempotencyKey, asJSON(t, page), err, want)
 		}
+	}
+}
+
+// pausedBatch is the idempotency key of the batch that was paused before any item had started.
+const pausedBatch = "paused-batch"
+
+func (r release) inPausedBatch(t *testing.T, task api.Task) bool {
+	t.Helper()
+	isIts := func(b api.Batch) bool { return b.IdempotencyKey == pausedBatch && strings.HasPrefix(task.ID, b.ID) }
+	return r.has(batchesFile) && slices.ContainsFunc(answerOf[api.BatchList](t, r, "/v2/batches").Batches, isIts)
+}
+
+// resume checks that no item of a paused batch has run since it was recorded, and lets it run to its end.
+func (c *revived) resume(ctx context.Context, t *testing.T, recorded api.Batch) {
+	t.Helper()
+	now, err := c.client.Batch(ctx, recorded.ID, 0)
+	if err != nil || now.Counts != recorded.Counts {
+		t.Errorf("got the paused batch %v, want the counts %+v: %v", asJSON(t, now), recorded.Counts, err)
+	}
+	_, err = c.client.UpdateBatch(ctx, recorded.ID, api.BatchUpdate{Paused: new(false)})
+	must(t, "resume the batch", err)
+	now, err = c.client.Batch(ctx, recorded.ID, time.Minute)
+	if err != nil || now.Counts.Succeeded != recorded.Counts.Items {
+		t.Errorf("got the resumed batch %v, want all of its items to succeed: %v", asJSON(t, now), err)
 	}
 }
 

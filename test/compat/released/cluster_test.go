@@ -70,6 +70,11 @@ func goOn(t *testing.T, r release, programs string) {
 	if r.has(contextsFile) {
 		c.checkContexts(t)
 	}
+	if r.LogVersion >= state.LogVersionKeyLifetimes {
+		c.checkKeyLifetimes(t)
+		c.checkAccessRules(ctx, t)
+		c.checkEarlierAttempts(ctx, t)
+	}
 	if r.has(backupFile) {
 		c.ecsctl(t, "cluster", "backup", "test", c.backup, "--key", c.backupKey)
 	}
@@ -100,6 +105,9 @@ func goOn(t *testing.T, r release, programs string) {
 	}
 	if r.LogVersion >= state.LogVersionRunningSaves {
 		c.checkPeriodicSave(ctx, t)
+	}
+	if r.LogVersion >= state.LogVersionIdentity {
+		c.checkIdentity(ctx, t)
 	}
 	if r.has(settingsFile) {
 		c.checkSettings(ctx, t)

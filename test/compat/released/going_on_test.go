@@ -159,6 +159,8 @@ func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 			continue
 		case task.IdempotencyKey == hostsSandbox, task.IdempotencyKey == savedSandbox:
 			continue
+		case c.from.inPausedBatch(t, task):
+			continue
 		case task.Spec.Delivery == "at_most_once":
 			want[task.ID] = "node_lost"
 		default:
@@ -252,11 +254,7 @@ func (r release) installContexts(t *testing.T) string {
 // as in the release.
 func (c *revived) checkContexts(t *testing.T) {
 	t.Helper()
-	for _, tt := range []struct {
-		command string
-		refused bool
-		want    string // in what ecsctl prints
-	}{
+	c.checkCommands(t, []command{
 		{"keys ls", false, "crawler"}, // with the current context
 		{"--context colleague tasks ls --json", false, "team-running"},
 		{"--context colleague nodes ls", true, "role run"},
@@ -267,9 +265,21 @@ func (c *revived) checkContexts(t *testing.T) {
 		{"--context saver cluster snapshot " + filepath.Join(t.TempDir(), "snapshot"), false, "snapshot"},
 		{"--context saver tasks ls", true, "role backup"},
 		{"--context revoked tasks ls", true, "secret"},
-	} {
-		if out, err := c.try(strings.Fields(tt.command)...); (err != nil) != tt.refused || !strings.Contains(out, tt.want) {
-			t.Errorf("ecsctl %s: got %v and %q, want %q in it, and a refusal: %t", tt.command, err, out, tt.want, tt.refused)
+	})
+}
+
+// command is a call of ecsctl with its expected result.
+type command struct {
+	args    string
+	refused bool
+	want    string // in what ecsctl prints
+}
+
+func (c *revived) checkCommands(t *testing.T, commands []command) {
+	t.Helper()
+	for _, tt := range commands {
+		if out, err := c.try(strings.Fields(tt.args)...); (err != nil) != tt.refused || !strings.Contains(out, tt.want) {
+			t.Errorf("ecsctl %s: got %v and %q, want %q in it, and a refusal: %t", tt.args, err, out, tt.want, tt.refused)
 		}
 	}
 }

@@ -117,6 +117,7 @@ func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	for _, fault := range lost("", readJSON[any](t, r, "record.json"), asJSON(t, map[string]any{
 		"keys": slices.Collect(sn.Keys()), "tokens": slices.Collect(sn.Tokens()),
 		"revoked": slices.AppendSeq([]*access.Revoked{}, sn.Revoked()), "nodes": slices.Collect(sn.Nodes()),
+		"pools": sn.Pools(),
 	})) {
 		t.Error(fault)
 	}

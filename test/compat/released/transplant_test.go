@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,8 +80,10 @@ func transplant(t *testing.T, data string, by time.Duration, addresses map[strin
 	}
 }
 
-// move adds a duration to every time in a message: the integers in nanoseconds that are
-// named now, at, moved_deadline or something_at.
+// timeFields are the times in the log whose names do not end with _at.
+var timeFields = []string{"now", "at", "moved_deadline", "former_until", "held_since"}
+
+// move adds a duration to every time in a message. Times are integers in nanoseconds.
 func move(m protoreflect.Message, by time.Duration) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		name := string(f.Name())
@@ -92,7 +95,7 @@ func move(m protoreflect.Message, by time.Duration) {
 			}
 		case f.Message() != nil && !f.IsList():
 			move(v.Message(), by)
-		case f.Kind() == protoreflect.Int64Kind && (name == "now" || name == "at" || name == "moved_deadline" || strings.HasSuffix(name, "_at")):
+		case f.Kind() == protoreflect.Int64Kind && (slices.Contains(timeFields, name) || strings.HasSuffix(name, "_at")):
 			m.Set(f, protoreflect.ValueOfInt64(v.Int()+int64(by)))
 		}
 		return true

@@ -5,6 +5,7 @@ package issuer
 import (
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -37,13 +38,21 @@ type Issuer struct {
 }
 
 // Start starts an issuer that stops with the test. All issuers begin with the same key; see Rotate.
-func Start(t testing.TB) *Issuer {
+func Start(t testing.TB) *Issuer { return StartAt(t, "127.0.0.1:0") }
+
+// StartAt is Start with a given address.
+func StartAt(t testing.TB, address string) *Issuer {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
 	mock, err := mockoidc.NewServer(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	i := &Issuer{t: t, mock: mock, Now: time.Now}
-	server := httptest.NewServer(http.HandlerFunc(i.serve))
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(i.serve)}}
+	server.Start()
 	t.Cleanup(server.Close)
 	mock.Server = &http.Server{Addr: server.Listener.Addr().String()} // it only supplies the address
 	i.URL = mock.Issuer()

@@ -25,6 +25,7 @@ func All() []Release {
 		{Number: "1.2.0", Commit: "42028db9", LogVersion: 7, Lacks: before130},
 		{Number: "1.3.0", Commit: "e2a493a2", LogVersion: 8, Lacks: before140},
 		{Number: "1.4.0", Commit: "348c5b0f", LogVersion: 9},
+		{Number: "1.5.0", Commit: "fbbcb41f", LogVersion: 10},
 	}
 }
 
