@@ -13,6 +13,7 @@
 //     credentials need their own check, even if the image is already on the node.
 //   - With the pull policy "always", local images and earlier permissions are ignored. With the pull policy
 //     "never", nothing is pulled, but the permission check is the same.
+//   - An item of a batch runs the image that is pinned for the batch (Request.Pin), wherever the tag points now.
 //   - A stored image is an image in the cluster's own object store. It comes from the control nodes, which have
 //     checked that it belongs to the task's owner.
 //
@@ -70,6 +71,11 @@ type Request struct {
 	// Key identifies an image in the cluster's object store, and is empty for any other image. If Key is set, Ref has
 	// the form name@digest, as task.Spec.PinnedImage returns it.
 	Key task.ImageKey
+	// Pin is zero, or the image that an item of a batch must run instead of the one to which Ref points now.
+	Pin task.ImagePin
+	// Fresh is true if the result may become a Pin. The registry is then asked again if it is reachable, because a whole
+	// batch would otherwise miss an image that was pushed just before the batch.
+	Fresh bool
 	// Task is the task that needs the image. It is empty if a user has asked to download the image ahead of any task (a
 	// prewarm request).
 	Task task.ID
@@ -199,7 +205,7 @@ func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 	}
 	image, err := i.remote.ensure(ctx, ref, q)
 	if err != nil {
-		return runtime.Image{}, explain(ctx, ref, err)
+		return runtime.Image{}, mentionPin(explain(ctx, ref, err), q.Pin)
 	}
 	return image, nil
 }

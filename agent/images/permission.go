@@ -81,6 +81,23 @@ func (p *permissions) isFresh(ref reference, q Request) bool {
 	return last.refusal == nil && time.Now().Before(last.expires)
 }
 
+// lastDigest returns the digest to which the reference pointed at the last check, or "".
+func (p *permissions) lastDigest(ref reference, q Request) string {
+	last, _ := p.known.Peek(p.keyOf(ref, q))
+	return last.digest
+}
+
+// expire makes the next check ask the registry again, unless that has just been unreachable or has refused the image.
+// Unlike after forget, the last response still serves during an outage.
+func (p *permissions) expire(ref reference, q Request) {
+	key := p.keyOf(ref, q)
+	last, _ := p.known.Peek(key)
+	if last.refusal == nil && last.expires.Equal(last.respondedAt.Add(PermissionTTL)) {
+		last.expires = last.respondedAt
+		p.known.Add(key, last)
+	}
+}
+
 // forget drops the registry's cached response for an image, so that the next permission check asks the registry again.
 // Some requests may count against the registry's rate limit for pulls. If keepIfCounted is set, the response to such a
 // request stays cached, because asking again could use up that limit.

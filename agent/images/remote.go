@@ -51,13 +51,19 @@ func newRemoteImages(cfg Config, catalog *cache.Catalog, fetcher *fetch.Fetcher)
 
 // ensure does the work of Images.Ensure for a reference to a registry.
 func (r *remoteImages) ensure(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
+	if q.Fresh {
+		r.permissions.expire(ref, q)
+	}
 	looked, _ := r.notLocal.Get(ref.asked)
-	mayBeLocal := time.Since(looked) >= localRecheck || !r.permissions.isFresh(ref, q)
+	mayBeLocal := time.Since(looked) >= localRecheck || !r.permissions.isFresh(ref, q) || q.Pin.LocalID != ""
 	if q.Pull != task.PullAlways && mayBeLocal {
-		local, found, err := r.local(ctx, ref)
+		local, found, err := r.local(ctx, ref, q.Pin)
 		if err != nil || found {
 			return local, err
 		}
+	}
+	if q.Pin.LocalID != "" && q.Pin.Digest == "" {
+		return runtime.Image{}, lacksLocal(ref)
 	}
 	if q.Pull == task.PullNever {
 		return r.withoutPull(ctx, ref, q)
@@ -78,7 +84,7 @@ func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runt
 	found, err := r.catalog.Find(ctx, order.Query)
 	offline := err == nil && q.IsRetry && !r.permissions.responds(ctx, ref, q)
 	if errors.Is(err, runtime.ErrNoImage) {
-		found, err = r.puller.pull(ctx, ref, digest, q, order)
+		found, err = r.puller.pull(ctx, r.sourceOf(ref, q), digest, q, order)
 	}
 	if err == nil {
 		err = r.checkPlatform(ref, found)
@@ -92,14 +98,16 @@ func (r *remoteImages) pull(ctx context.Context, ref reference, q Request) (runt
 	if err != nil {
 		return runtime.Image{}, err
 	}
-	r.lastRun.Add(ref.asked, digest)
+	if q.Pin.IsZero() {
+		r.lastRun.Add(ref.asked, digest)
+	}
 	return runtime.Image{ID: found.ID, Digest: digest, Offline: offline}, nil
 }
 
 // order asks the registry whether the task may use the image, and which digest ref points to. A cached response may be
-// used instead. order returns the digest and a request to download that image.
+// used instead. order returns the digest, or that of the request's pin, and a request to download that image.
 func (r *remoteImages) order(ctx context.Context, ref reference, q Request) (digest string, _ fetch.Order, _ error) {
-	digest, err := r.permissions.permit(ctx, ref, q)
+	digest, err := r.permit(ctx, ref, q)
 	if err != nil {
 		return "", fetch.Order{}, err
 	}
@@ -122,7 +130,9 @@ func (r *remoteImages) checkPlatform(ref reference, image runtime.NodeImage) err
 // An image that the agent has pulled does not match, because the engine keeps it under an internal tag. Checking for a
 // registry digest could not tell the two kinds apart, because local images can have one too. Docker's containerd image
 // store gives one to every image, and its classic store to every image that has been pushed.
-func (r *remoteImages) local(ctx context.Context, ref reference) (_ runtime.Image, found bool, _ error) {
+//
+// With a pin, only the pinned image counts, and it may have lost the tag.
+func (r *remoteImages) local(ctx context.Context, ref reference, pin task.ImagePin) (_ runtime.Image, found bool, _ error) {
 	// The engine keeps the agent's images under internal tags. A task must not be able to run such an image by naming
 	// that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.
 	internal := task.IsStoredImage(strings.TrimPrefix(ref.local[0], registry.DockerHub+"/"))
@@ -131,12 +141,18 @@ func (r *remoteImages) local(ctx context.Context, ref reference) (_ runtime.Imag
 	}
 	for _, name := range ref.local {
 		stored, err := r.cfg.Store.Inspect(ctx, name)
+		if err == nil && isPinned(ref, stored, pin) {
+			return localImage(ref, stored), true, nil
+		}
 		if err == nil {
-			return runtime.Image{ID: stored.ID, Digest: stored.ID}, true, nil
+			return r.untagged(ctx, ref, pin)
 		}
 		if !errors.Is(err, runtime.ErrNoImage) {
 			return runtime.Image{}, false, err
 		}
+	}
+	if pin.LocalID != "" {
+		return r.untagged(ctx, ref, pin)
 	}
 	r.notLocal.Add(ref.asked, time.Now())
 	return runtime.Image{}, false, nil
@@ -161,7 +177,7 @@ func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request
 		// saved on disk and also knows which image was last used for this tag.
 		last = r.catalog.LastDigest(ref.asked)
 	}
-	if errors.Is(err, runtime.ErrNoImage) && last != "" {
+	if errors.Is(err, runtime.ErrNoImage) && last != "" && q.Pin.IsZero() {
 		// In the registry, the tag now points to a newer image, which this node does not have. The task's pull policy
 		// is "never", so use the image that this node last ran under the tag, as `docker run` would.
 		image, err = r.permitted(ctx, ref.pinned(last), q)

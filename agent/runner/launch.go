@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,7 +132,41 @@ func (l *launcher) fetch() (err error) {
 	if l.image, err = l.pull(); err != nil {
 		return err
 	}
+	if err := l.agreeOnImage(); err != nil {
+		return err
+	}
 	return l.life.check()
+}
+
+// agreeOnImage proposes l.image for the task's batch, if that has no pin yet. If an earlier proposal has named another
+// image, it pulls that one into l.image.
+func (l *launcher) agreeOnImage() (err error) {
+	if l.ProposeImage == nil {
+		return nil
+	}
+	resume := l.stall.pause()
+	l.ImagePin, err = l.ProposeImage(l.life.work, l.ID, l.image.Pin())
+	resume()
+	if err != nil {
+		return err
+	}
+	l.ProposeImage = nil
+	if l.ImagePin == l.image.Pin() {
+		l.image = l.hold(l.image)
+		return nil
+	}
+	l.record.base.Digest = ""
+	l.image, err = l.pull()
+	return err
+}
+
+// hold publishes the attempt's image and returns it. All items of a batch report the same digest, although one node
+// may have the image as a local one and another from the registry.
+func (l *launcher) hold(image runtime.Image) runtime.Image {
+	image.Digest = cmp.Or(l.ImagePin.String(), image.Digest)
+	l.held.Store(&image)
+	l.record.base.Digest = image.Digest
+	return image
 }
 
 // pull makes sure that the image is available and that the task may use it.
@@ -150,7 +185,7 @@ func (l *launcher) pull() (runtime.Image, error) {
 	began := time.Now()
 	image, err := l.cfg.Images.Ensure(ctx, images.Request{
 		Ref: l.Spec.PinnedImage(), Key: l.ImageKey, Pull: l.Spec.Pull, Shape: l.Spec.Shape(),
-		Owner: l.Owner, Auth: l.Secrets.Auth, Task: l.ID.Task,
+		Owner: l.Owner, Auth: l.Secrets.Auth, Task: l.ID.Task, Pin: l.ImagePin, Fresh: l.ProposeImage != nil,
 		IsRetry: l.ID.Attempt > 1, WaitLonger: l.ID.Attempt > briefAttempts, Progress: progress,
 	})
 	l.times.Image += time.Since(began)
@@ -162,10 +197,8 @@ func (l *launcher) pull() (runtime.Image, error) {
 	case err != nil:
 		return image, fmt.Errorf("get image %s: %w", l.Spec.Image, err)
 	}
-	l.held.Store(&image)
-	l.record.base.Digest = image.Digest
 	l.cfg.Health.ImageUsed(l.Spec.PinnedImage())
-	return image, nil
+	return l.hold(image), nil
 }
 
 // request returns the request for creating the attempt's container. The request has the latest host allowlist and the

@@ -68,6 +68,10 @@ type Assignment struct {
 	// AwaitTurn blocks until the rate limit of the task's batch lets the program start. It is nil if there is no rate
 	// limit.
 	AwaitTurn func(context.Context, task.AttemptID) error
+	// ImagePin is the image that all items of the task's batch run. While that is not decided, ProposeImage is set
+	// instead, and returns the decision. Both are zero for a task that needs no pin.
+	ImagePin     task.ImagePin
+	ProposeImage func(context.Context, task.AttemptID, task.ImagePin) (task.ImagePin, error)
 }
 
 // Reporter sends the statuses of attempts to the leader. It is implemented by *session.Reporter.

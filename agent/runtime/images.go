@@ -21,6 +21,8 @@ type ImageStore interface {
 	// Inspect looks up an image by its name. Docker would also accept an image ID as ref, but Inspect does not. Inspect
 	// returns ErrNoImage if there is no such image, and may return an *UnreadableImage.
 	Inspect(ctx context.Context, ref string) (NodeImage, error)
+	// InspectID is Inspect for the full ID of an image, which must not come from a task.
+	InspectID(ctx context.Context, id string) (NodeImage, error)
 	// Load loads an archive in the format of `docker save`. It has no time limit of its own. The error is a *Failure if
 	// the engine cannot unpack the image.
 	Load(ctx context.Context, archive io.Reader) error
@@ -76,4 +78,7 @@ type NodeImage struct {
 	// DiffIDs lists the digests of the uncompressed layers, the lowest first. It is set only for an image in the
 	// engine, and must not be changed.
 	DiffIDs []string
+	// RepoDigests has the full names, as repository@digest, under which the engine has pulled or pushed the image. It
+	// must not be changed.
+	RepoDigests []string
 }

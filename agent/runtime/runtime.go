@@ -6,6 +6,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -178,6 +179,8 @@ type Image struct {
 	// Digest is the manifest digest from the registry. It equals ID for a local image, which is one that the engine
 	// already had under the requested tag.
 	Digest string
+	// Local is zero unless the image is local. It then lets the other items of a batch find the same image.
+	Local task.ImagePin
 	// Offline is true if the node uses its cached copy of the image while the registry or object store that the image
 	// comes from is unreachable. It is always false for a task's first attempt.
 	//
@@ -186,6 +189,9 @@ type Image struct {
 	// failure.
 	Offline bool
 }
+
+// Pin returns what identifies the image on every node.
+func (i Image) Pin() task.ImagePin { return cmp.Or(i.Local, task.ImagePin{Digest: i.Digest}) }
 
 // UnreadableImage is the error for an image that the engine lists although some of the image's files are missing.
 type UnreadableImage struct {

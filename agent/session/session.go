@@ -259,7 +259,7 @@ func (s *Session) runSession(ctx context.Context, addr string) error {
 	looking.Go(func() { cancel(look.run(ctx)) })
 	l := &leaderStream{lookout: look, ctx: ctx, cfg: &s.cfg, targets: &s.targets,
 		goodbyeRequested: s.goodbyeRequested, term: s.highestTerm, epoch: s.epoch, addr: addr,
-		leaseLapsed: leaseLapsed, cancel: cancel, awaitTurn: s.awaitTurn}
+		leaseLapsed: leaseLapsed, cancel: cancel, awaitTurn: s.awaitTurn, proposeImage: s.proposeImage}
 	err = l.open(ctx, conn, epoch, running)
 	s.highestTerm, s.epoch = l.term, l.epoch
 	if err == nil {

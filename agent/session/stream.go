@@ -39,12 +39,13 @@ type leaderStream struct {
 	goodbyeRequested <-chan struct{}
 	addr             string
 	// leaseLapsed is closed when the node or one of its attempts loses its lease. The stream must then end.
-	leaseLapsed <-chan struct{}
-	ctx         context.Context // ctx ends together with the stream.
-	cancel      context.CancelCauseFunc
-	awaitTurn   func(context.Context, task.AttemptID) error
-	client      rpc.SessionsClient
-	stream      rpc.Sessions_SessionClient
+	leaseLapsed  <-chan struct{}
+	ctx          context.Context // ctx ends together with the stream.
+	cancel       context.CancelCauseFunc
+	awaitTurn    func(context.Context, task.AttemptID) error
+	proposeImage func(context.Context, task.AttemptID, task.ImagePin) (task.ImagePin, error)
+	client       rpc.SessionsClient
+	stream       rpc.Sessions_SessionClient
 	// epoch is the number of the node's latest registration with the leader. It is carried over from the previous
 	// stream, and updated when the leader responds to the agent's first message on this stream.
 	epoch uint64
@@ -278,6 +279,10 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 	}
 	if a.GetPaced() {
 		o.AwaitTurn = l.awaitTurn
+	}
+	o.ImagePin = wire.ToImagePin(a.GetImagePin())
+	if a.GetProposeImage() {
+		o.ProposeImage = l.proposeImage
 	}
 	// Make the next heartbeat report the number of warm containers again. The leader may have lowered its own count
 	// because it expects this attempt to use a warm container, and that guess can be wrong.

@@ -91,7 +91,9 @@ func TestARetryReplacesTheNetworkWithinTheHostsOfTheKey(t *testing.T) {
 		w.Problem(post(old+"/retry", `{"allow_hosts":["c.test"]}`), http.StatusForbidden, api.CodeForbidden)
 		w.Problem(post(old+"/retry", `{"allow_hosts":["http://a.test"]}`), http.StatusBadRequest, api.CodeInvalidTask)
 		for list, want := range map[string][]string{`["A.test"]`: {"a.test"}, `[]`: nil} {
-			if got := w.Batch(post(old+"/retry", `{"allow_hosts":`+list+`}`)).Spec; got.Network != "hosts" || !slices.Equal(got.AllowHosts, want) {
+			retry := w.Batch(post(old+"/retry", `{"allow_hosts":`+list+`}`))
+			w.Batch(post("/v2/batches/"+retry.ID+"/cancel", ""))
+			if got := retry.Spec; got.Network != "hosts" || !slices.Equal(got.AllowHosts, want) {
 				t.Errorf("%s after %s: got %s with %q", list, network, got.Network, got.AllowHosts)
 			}
 		}

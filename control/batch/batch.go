@@ -59,6 +59,11 @@ func ID(of task.ID) task.ID {
 // the same idempotency key and body, it returns that batch instead. b needs Template, Parallel, Quota
 // and perhaps RetryOf. Errors that a caller can act on are *task.Error.
 func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.Batch, error) {
+	return s.submit(ctx, b, d, "")
+}
+
+// submit is Submit with state.StoreBatch.After.
+func (s *Service) submit(ctx context.Context, b state.Batch, d *Draft, after task.ID) (*state.Batch, error) {
 	t := b.Template
 	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
 		return nil, state.ErrLogVersionPending("a batch")
@@ -80,7 +85,7 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 		b.OriginalItems = originalItems(sn, &b)
 	}
 	// The template may be large, so it shares a command only with the pieces of a small batch.
-	cmd, size := state.StoreBatch{ID: t.ID, Begin: &b}, int(state.Size(t))
+	cmd, size := state.StoreBatch{ID: t.ID, Begin: &b, After: after}, int(state.Size(t))
 	for next := 0; ; {
 		for ; next < len(d.pieces) && size < commandBytes; next++ {
 			p := d.pieces[next]
@@ -113,6 +118,22 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 // Cancel cancels the unfinished items of a batch. reason is for people.
 func (s *Service) Cancel(ctx context.Context, id task.ID, reason string) error {
 	return s.log.Change(ctx, state.StopBatch{Batch: id, Outcome: task.Cancelled, Reason: reason}, "cancel batch "+string(id))
+}
+
+// PinImage proposes the image for all items of a batch, and returns the one that was proposed first.
+func (s *Service) PinImage(ctx context.Context, id task.ID, proposed task.ImagePin) (task.ImagePin, error) {
+	b := s.log.Snapshot().Batch(id)
+	if b != nil && b.Image.IsZero() {
+		err := s.log.Change(ctx, state.PinImage{Batch: id, Pin: proposed}, "pin the image of batch "+string(id))
+		if err != nil {
+			return task.ImagePin{}, err
+		}
+		b = s.log.Snapshot().Batch(id)
+	}
+	if b == nil {
+		return task.ImagePin{}, fmt.Errorf("batch %s has been deleted", id)
+	}
+	return b.Image, nil
 }
 
 // Update changes the pace of a batch, or pauses or resumes it.

@@ -40,7 +40,7 @@ func (s *Service) KeepsAll() bool {
 
 // Warning returns what the owner of a new batch should know about it, or "".
 func (s *Service) Warning(b *state.Batch) string {
-	warnings := append([]string{repeatsMended(s.log.Snapshot(), b), s.cannotKeep(b)}, hint.Warnings(&b.Template.Spec)...)
+	warnings := append([]string{s.cannotKeep(b)}, hint.Warnings(&b.Template.Spec)...)
 	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
 }
 

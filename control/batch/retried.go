@@ -3,7 +3,6 @@ package batch
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sort"
 
@@ -20,21 +19,6 @@ func RetriesOf(sn *state.Snapshot, b *state.Batch) (retries []*state.Batch) {
 		}
 	}
 	return retries
-}
-
-// repeatsMended says that a retry runs items which have succeeded in an earlier retry of the same batch, or returns "".
-// Released programs may retry one batch several times on purpose, so that is not refused.
-func repeatsMended(sn *state.Snapshot, b *state.Batch) string {
-	of := sn.Batch(b.RetryOf)
-	if of == nil {
-		return ""
-	}
-	earlier := slices.DeleteFunc(RetriesOf(sn, of), func(other *state.Batch) bool { return other.Template.Seq >= b.Template.Seq })
-	if !slices.ContainsFunc(earlier, func(other *state.Batch) bool { return other.Succeeded > 0 }) {
-		return ""
-	}
-	return fmt.Sprintf("batch %s was retried before, and the items that succeeded then run again now: to retry only those that still fail, retry batch %s instead",
-		of.ID(), earlier[len(earlier)-1].ID())
 }
 
 // Run is one run of an item: an index in the Ends of the batch that ran it.

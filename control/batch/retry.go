@@ -29,7 +29,8 @@ type Retry struct {
 	Values     NewValues
 }
 
-// Retry submits the items of a finished batch that need another run as the new batch b, like Submit.
+// Retry submits the items of a finished batch that need another run as the new batch b, like Submit. It leaves
+// out the items that other retries have fixed since. If it fails because of another retry, the *task.Error names that.
 func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Batch, error) {
 	switch old := r.Of; {
 	case !old.Finished():
@@ -44,9 +45,19 @@ func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Bat
 	case len(r.Tars) > 0 && s.log.Snapshot().LogVersion() < state.LogVersionWholeBatches:
 		return nil, state.ErrLogVersionPending("a retry with other files")
 	}
+	// A request with the same idempotency key may have made a retry by now, and that must not count as another one.
+	sn := s.log.Snapshot()
+	repeated, err := sn.RepeatedBatch(b.Template)
+	if repeated != nil || err != nil {
+		return repeated, err
+	}
+	later, err := sn.RetriesAfter(r.Of, b.Template.Key)
+	if err != nil {
+		return nil, err
+	}
 	d := s.NewDraft(b.Template.Owner)
 	defer d.Close()
-	err := s.copyItems(ctx, r, d)
+	err = s.copyItems(ctx, r, later, d)
 	if err == nil {
 		b.Template.Spec.FilesTarSize, err = s.copyTars(r, d)
 	}
@@ -55,7 +66,19 @@ func (s *Service) Retry(ctx context.Context, b state.Batch, r Retry) (*state.Bat
 	}
 	b.RetryOf, b.ItemFilesOf, b.SharedFilesOf, b.Name, b.Columns = r.Of.ID(), r.Of.ItemFilesOf, r.Of.SharedFilesOf, r.Of.Name, r.Of.Columns
 	b.Pattern.Args = r.Of.Pattern.Args // the variables may have new values
-	return s.Submit(ctx, b, d)
+	b.TimeZone = r.Of.TimeZone
+	if sn.LogVersion() < state.LogVersionOneRetry {
+		return s.Submit(ctx, b, d)
+	}
+	return s.submit(ctx, b, d, lastID(later))
+}
+
+// lastID returns the ID of the last of some batches, or "".
+func lastID(batches []*state.Batch) task.ID {
+	if len(batches) == 0 {
+		return ""
+	}
+	return batches[len(batches)-1].ID()
 }
 
 func nothingToRetry(why string) error {
@@ -70,14 +93,18 @@ func orRetry(b *state.Batch) string {
 	return ", or retry batch " + string(b.RetryOf)
 }
 
-// copyItems fills a draft with the items that run again.
-func (s *Service) copyItems(ctx context.Context, r Retry, d *Draft) error {
+// copyItems fills a draft with the items that run again. later are the retries since r.Of.
+func (s *Service) copyItems(ctx context.Context, r Retry, later []*state.Batch, d *Draft) error {
 	if err := d.Reserve(retryBytes); err != nil {
 		return err
 	}
-	again, err := s.again(ctx, r.Of, r.FailedOnly)
+	again, err := s.again(ctx, r.Of, later, r.FailedOnly)
 	if err != nil {
 		return err
+	}
+	if len(again) == 0 && len(later) > 0 {
+		return &task.Error{Code: task.CodeNothingToRetry, Task: lastID(later),
+			Message: "all items have succeeded, in the batch or in one of its retries"}
 	}
 	if len(again) == 0 {
 		return nothingToRetry("all items of the batch have succeeded")

@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"encoding/base64"
 	"math"
 	"slices"
@@ -29,6 +30,7 @@ type BatchHead struct {
 	Pattern    state.ItemPattern
 	AllowEmpty bool
 	Timing     *state.Timing   // only for a schedule
+	TimeZone   string          // as in state.Batch; only for a schedule
 	secret     map[string]bool // the names in secret_env
 }
 
@@ -217,6 +219,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 	v.Paused = b.AwaitsResume()
 	v.Name, v.Columns, v.Scheduled = b.Name, b.Columns, b.InputOf != ""
 	v.CatchUpAt = b.CatchUpAt
+	v.ImageDigest = state.ImageDigestOf(b)
 	v.ItemPattern = api.ItemPattern{Args: b.Pattern.Args, Env: b.Pattern.Env}
 	switch {
 	case b.Finished():
@@ -280,5 +283,6 @@ func AddRecord(to *api.BatchResult, t *task.Task, stdout, stderr []byte, tails b
 		AddHint(&v, t, stderr)
 	}
 	to.Signal, to.Reason, to.Hint, to.Stdout, to.Stderr, to.Outputs = v.Signal, v.Reason, v.Hint, v.Stdout, v.Stderr, v.Outputs
+	to.ImageDigest = cmp.Or(t.Spec.Stored.Digest, v.ImageDigest)
 	to.Stored, to.NotStoredBecause, to.RefusedHosts, to.Warning = v.Stored, v.NotStoredBecause, v.RefusedHosts, v.Warning
 }

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,13 +20,21 @@ func ParseScheduleHead(line []byte, name string) (*BatchHead, error) {
 		if h.Name != "" && h.Name != name {
 			o.Faults.Add(o.At("name"), "", "differs from the name in the path; leave it out")
 		}
-		zone, err := crontab.Zone(o.Text("time_zone"))
+		zoneName := o.Text("time_zone")
+		zone, err := crontab.Zone(zoneName)
 		if err != nil {
 			o.Faults.Add(o.At("time_zone"), "", "%v", err)
 		}
 		expression := strings.Join(strings.Fields(o.Text("cron")), " ")
-		if _, err := crontab.Parse(expression, zone); err != nil {
+		if err := crontab.CheckNew(expression); err != nil {
 			o.Faults.Add(o.At("cron"), "", "%v", err)
+		}
+		command := slices.Concat(h.Spec.Entrypoint, h.Spec.Command, h.Pattern.Args)
+		if err := crontab.CheckPercents(command, slices.Concat(h.Spec.Env, h.Pattern.Env)); err != nil {
+			o.Faults.Add(o.At("task"), "", "%v", err)
+		}
+		if zoneName != "" { // otherwise the programs keep the zone of their image
+			h.TimeZone = zone.String()
 		}
 		// Only the runs get the name, because the input would otherwise count as the newest of them.
 		h.Name, h.AllowEmpty = "", true
@@ -50,6 +59,7 @@ func RenderSchedule(input *state.Batch) api.Schedule {
 		UpdatedAt: input.StoredAt, Spec: renderSpec(&t.Spec)}
 	v.Parallel, v.Rate = input.Parallel, input.Rate
 	v.Halt = renderHalt(input.Halt)
+	v.SetsTZ = input.TimeZone != ""
 	v.ItemFiles = input.HoldsItemFiles()
 	return v
 }

@@ -24,6 +24,7 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	if b := sn.Batch(t.Batch); b != nil && err == nil {
 		variables, err = s.cfg.Batches.Variables(sn, b, t.ID)
 		a.Paced = b.Rate > 0
+		s.withImagePin(sn, b, &sent.Spec, a)
 	}
 	if err != nil {
 		s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
@@ -56,6 +57,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	a.Secrets = s.withLogin(sn, a.Secrets, t.Owner, t.Spec.PinnedImage())
 	if sent.Spec.FilesTarSize > 0 && lacking(&sent, s.logVersion) != "" {
 		sent.Spec = withListedFiles(sent.Spec)
+	}
+	if b := sn.Batch(t.Batch); b != nil && b.TimeZone != "" {
+		setTimeZone(&sent.Spec, a.GetSecrets().GetEnv(), b.TimeZone)
 	}
 	if lacks := lacking(&sent, s.logVersion); lacks != "" {
 		return nil, &task.Result{Outcome: task.Interrupted, Blame: task.BlameNode, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}

@@ -18,26 +18,55 @@ import (
 // Batches is the part of batch.Service that the attempts of items need.
 type Batches interface {
 	AwaitTurn(ctx context.Context, item *task.Task) error
+	PinImage(ctx context.Context, batch task.ID, proposed task.ImagePin) (task.ImagePin, error)
 	Variables(sn *state.Snapshot, b *state.Batch, item task.ID) ([]string, error)
 }
 
 // AwaitTurn answers an agent when the rate of a batch lets the program of one of its attempts start.
 func (s *Server) AwaitTurn(ctx context.Context, m *ecsv1.TurnRequest) (*ecsv1.TurnAnswer, error) {
+	return &ecsv1.TurnAnswer{}, s.serveItem(ctx, m.GetToken(), s.cfg.Batches.AwaitTurn)
+}
+
+// ProposeImage tells an agent which image the batch of one of its attempts runs. That is the first one that was proposed.
+func (s *Server) ProposeImage(ctx context.Context, m *ecsv1.ImageProposal) (*ecsv1.ImagePin, error) {
+	var pin task.ImagePin
+	err := s.serveItem(ctx, m.GetToken(), func(ctx context.Context, item *task.Task) (err error) {
+		pin, err = s.cfg.Batches.PinImage(ctx, item.Batch, wire.ToImagePin(m.GetPin()))
+		return err
+	})
+	return wire.FromImagePin(pin), err
+}
+
+// serveItem calls serve if this node leads, and if the caller is the agent of the attempt. The context of serve ends
+// with the leader's term.
+func (s *Server) serveItem(ctx context.Context, token *ecsv1.Token, serve func(context.Context, *task.Task) error) error {
 	peer, err := s.cfg.Peer(ctx)
-	sn, attempt := s.cfg.Snapshot(), wire.ToAttemptID(m.GetToken())
+	sn, attempt := s.cfg.Snapshot(), wire.ToAttemptID(token)
 	item := sn.Task(attempt.Task)
 	if err != nil || peer.Role != pki.RoleAgent || !live(sn, attempt) || string(item.Live().Node) != peer.ID {
-		return nil, status.Error(codes.PermissionDenied, "only the agent of a live attempt may ask for its turn")
+		return status.Error(codes.PermissionDenied, "only the agent of a live attempt may ask about its batch")
 	}
 	t := s.acquire()
 	if t == nil {
-		return nil, status.Error(codes.Unavailable, "this node does not lead")
+		return status.Error(codes.Unavailable, "this node does not lead")
 	}
 	defer t.active.Done()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	return &ecsv1.TurnAnswer{}, s.cfg.Batches.AwaitTurn(ctx, item)
+	return serve(ctx, item)
+}
+
+// withImagePin tells the agent which image an item of b must run, or asks the agent to propose one.
+func (s *session) withImagePin(sn *state.Snapshot, b *state.Batch, spec *task.Spec, a *ecsv1.Assignment) {
+	switch {
+	case s.logVersion >= state.LogVersionImagePins:
+		a.ImagePin = wire.FromImagePin(b.Image)
+		a.ProposeImage = state.ImageDigestOf(b) == "" && sn.LogVersion() >= state.LogVersionImagePins
+	case b.Image.Digest != "" && b.Image.LocalID == "":
+		// An older agent knows no pins, but it can run a registry's image by its digest.
+		spec.Image += "@" + b.Image.Digest
+	}
 }
 
 // withVariables returns env with those of the variables whose names the task does not use itself.

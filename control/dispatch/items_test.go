@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"ecs/control/state"
@@ -30,4 +31,53 @@ func TestAnAgentStopsWaitingForFilesThatTheLeaderHasGivenUp(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAnAgentGetsThePinOfABatchInAFormThatItKnows(t *testing.T) {
+	leading(t, func(b *bench) {
+		b.propose(state.UseLogVersion{LogVersion: state.LogVersionImagePins})
+		for _, c := range []struct {
+			agent    uint32
+			pin      task.ImagePin
+			image    string
+			proposes bool
+		}{
+			{agent: state.LogVersionImagePins, image: "i:1", proposes: true},
+			{agent: state.LogVersionImagePins, pin: task.ImagePin{Digest: "d"}, image: "i:1"},
+			{agent: state.LogVersionImagePins - 1, image: "i:1"},
+			{agent: state.LogVersionImagePins - 1, pin: task.ImagePin{Digest: "d"}, image: "i:1@d"},
+			{agent: state.LogVersionImagePins - 1, pin: task.ImagePin{Digest: "d", LocalID: "l"}, image: "i:1"},
+		} {
+			spec, a := task.Spec{Image: "i:1"}, new(ecsv1.Assignment)
+			batch := &state.Batch{Template: &task.Task{Spec: spec}, Image: c.pin}
+			(&session{logVersion: c.agent}).withImagePin(b.srv.cfg.Snapshot(), batch, &spec, a)
+			if spec.Image != c.image || a.GetProposeImage() != c.proposes {
+				t.Errorf("%+v: got the image %s and %v", c, spec.Image, a)
+			}
+		}
+	})
+}
+
+func TestAProgramGetsTheFileOfTheTimeZoneThatApplies(t *testing.T) {
+	for _, c := range []struct {
+		env, secretEnv, wantEnv []string
+		wantFile                string
+	}{
+		{wantEnv: []string{"TZ=Europe/Berlin"}, wantFile: "Europe/Berlin"},
+		{env: []string{"TZ=:Asia/Tokyo"}, wantEnv: []string{"TZ=:Asia/Tokyo"}, wantFile: "Asia/Tokyo"},
+		{secretEnv: []string{"TZ=Asia/Tokyo"}, wantFile: "Asia/Tokyo"},
+		{env: []string{"TZ=JST-9"}, wantEnv: []string{"TZ=JST-9"}},
+		{env: []string{"TZ=../../etc/passwd"}, wantEnv: []string{"TZ=../../etc/passwd"}},
+		{env: []string{"TZ="}, wantEnv: []string{"TZ="}},
+	} {
+		spec := task.Spec{Env: c.env}
+		setTimeZone(&spec, c.secretEnv, "Europe/Berlin")
+		file := ""
+		if len(spec.Files) > 0 {
+			file = strings.TrimPrefix(spec.Files[0].Path, zoneDirectory)
+		}
+		if !slices.Equal(spec.Env, c.wantEnv) || file != c.wantFile {
+			t.Errorf("%+v: got the variables %q and the file %q", c, spec.Env, file)
+		}
+	}
 }

@@ -1,7 +1,6 @@
 package intake
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -51,6 +50,7 @@ type Submission struct {
 	Columns   []string
 	Pattern   state.ItemPattern
 	Timing    *state.Timing // makes the batch the input of a schedule
+	TimeZone  string
 	Retry     batch.Retry
 }
 
@@ -120,7 +120,7 @@ func (a *Admission) Accept(ctx context.Context, s Submission) (got Receipt, err 
 		return got, err
 	}
 	if s.isBatch() {
-		got.Batch, err = repeatedBatch(a.State.Snapshot(), &t)
+		got.Batch, err = a.State.Snapshot().RepeatedBatch(&t)
 	} else if got.Task, err = a.State.Snapshot().Repeated(&t); got.Task != nil {
 		got.Spec = &got.Task.Spec
 	}
@@ -146,18 +146,6 @@ func mayBeOutdated(err error, t *task.Task) bool {
 	e, ok := errors.AsType[*task.Error](err)
 	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeNoImage || e.Code == task.CodeNoStore ||
 		e.Code == task.CodeNoSecret || e.Code == task.CodeInvalidTask && t.Key != "")
-}
-
-// repeatedBatch returns the batch that has the idempotency key of t, if it was stored completely.
-func repeatedBatch(sn *state.Snapshot, t *task.Task) (*state.Batch, error) {
-	b := sn.BatchByKey(t.Owner, t.Key)
-	switch {
-	case b != nil && !bytes.Equal(b.Template.BodyMAC, t.BodyMAC):
-		return nil, b.KeyConflict()
-	case b != nil && b.Uploading():
-		return nil, nil
-	}
-	return b, nil
 }
 
 // AwaitPolicy waits until a node that has just started knows the current settings. Older ones might allow
@@ -215,6 +203,9 @@ func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submissio
 	}
 	if a.State.Snapshot().LogVersion() >= state.LogVersionReadBack { // the batch runs without it too
 		b.Pattern = s.Pattern
+	}
+	if a.State.Snapshot().LogVersion() >= state.LogVersionTimeZones { // a refusal would break scripts during an upgrade
+		b.TimeZone = s.TimeZone
 	}
 	if s.ItemFiles {
 		b.ItemFilesOf = b.ID()

@@ -18,9 +18,11 @@ import (
 // batch is incomplete. Its request has failed then, and the new batch replaces it.
 type StoreBatch struct {
 	ID     task.ID
-	Begin  *Batch // only the fields up to PieceBytes, and ItemFilesOf, count
+	Begin  *Batch // only the fields up to PieceBytes, and ItemFilesOf, count, but not Image
 	First  int    // how many pieces come before these
 	Pieces []Piece
+	// After is for a Begin that is a retry. It is the last of Snapshot.RetriesAfter when the proposer chose the items.
+	After task.ID
 }
 
 // ErrBatchReplaced refuses the pieces of a batch that has been replaced while they were stored.
@@ -112,7 +114,7 @@ func (cmd StoreBatch) apply(c *change) Outcome {
 		return Outcome{Existed: true}
 	}
 	if cmd.Begin != nil && c.batches.get(cmd.ID) == nil {
-		if out := c.beginBatch(cmd.ID, cmd.Begin); out.Err != nil || out.Existed {
+		if out := c.beginBatch(cmd.ID, cmd.Begin, cmd.After); out.Err != nil || out.Existed {
 			return out
 		}
 	}
@@ -130,8 +132,8 @@ func (cmd StoreBatch) apply(c *change) Outcome {
 	return c.adoptInput(b)
 }
 
-// beginBatch adds a batch without pieces.
-func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
+// beginBatch adds a batch without pieces. after is StoreBatch.After.
+func (c *change) beginBatch(id task.ID, asked *Batch, after task.ID) Outcome {
 	if c.logVersion < LogVersionBatches {
 		return Outcome{Err: ErrLogVersionPending("a batch")}
 	}
@@ -152,6 +154,9 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	default:
 		c.removeBatch(known.ID())
 	}
+	if err := c.refuseSecondRetry(asked, after); err != nil {
+		return Outcome{Err: err}
+	}
 	if err := c.refuseItemFiles(asked); err != nil {
 		return Outcome{Err: err}
 	}
@@ -170,6 +175,9 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, SharedFilesOf: asked.SharedFilesOf, StoredAt: c.now}
 	if c.logVersion >= LogVersionReadBack {
 		b.Pattern = asked.Pattern
+	}
+	if c.logVersion >= LogVersionTimeZones {
+		b.TimeZone = c.timeZoneOf(asked)
 	}
 	if b.Timing != nil {
 		if err := c.refuseInput(b); err != nil {

@@ -171,7 +171,7 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 	if s.Input.Template.StoredFiles != nil {
 		asked.SharedFilesOf = s.Input.ID()
 	}
-	if err := c.beginBatch(asked.ID(), &asked).Err; err != nil {
+	if err := c.beginBatch(asked.ID(), &asked, "").Err; err != nil {
 		r.Reason, r.Refused = refusalOfRun(err), true
 		return err
 	}
@@ -234,6 +234,9 @@ func (c *change) noteEndOfRun(b *Batch) {
 		return
 	}
 	s.Runs = slices.Clone(s.Runs)
+	if c.logVersion >= LogVersionOneRetry && run != b {
+		batches = batches[:1] // a retry has all items that were left, also if the chain lacks the retries that fixed others
+	}
 	if run == b {
 		s.Runs[i].Ends = itemEnds(b)
 	} else if c.logVersion >= LogVersionCatchUps && allSucceeded(batches) {

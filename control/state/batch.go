@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"slices"
@@ -31,6 +32,11 @@ type Batch struct {
 	RetryOf  task.ID // the batch whose unsuccessful items this one repeats, or empty
 	Rate     float64 // how many attempts may start per second; 0: any number
 	Halt     Halt
+
+	// Image is the image that the first item has found under the template's tag. A retry looks the tag up again.
+	Image task.ImagePin
+	// TimeZone is the zone in which the programs run, or empty. Runs have that of their schedule's input.
+	TimeZone string
 
 	// Name is shared by the runs of one job and their retries, and may be empty. Superseded means that a later
 	// run of that name has begun.
@@ -226,6 +232,18 @@ func (sn *Snapshot) WatchBatches() <-chan struct{} { return sn.batches.WatchPref
 
 // Batches iterates over all batches by ID, which is the order of their submission.
 func (sn *Snapshot) Batches() iter.Seq[*Batch] { return sn.batches.Values(nil) }
+
+// RepeatedBatch returns the batch that has the idempotency key of a template, if it was stored completely.
+func (sn *Snapshot) RepeatedBatch(t *task.Task) (*Batch, error) {
+	b := sn.BatchByKey(t.Owner, t.Key)
+	switch {
+	case b != nil && !bytes.Equal(b.Template.BodyMAC, t.BodyMAC):
+		return nil, b.KeyConflict()
+	case b != nil && b.Uploading():
+		return nil, nil
+	}
+	return b, nil
+}
 
 // BatchByKey finds an owner's batch by its idempotency key, or returns nil.
 func (sn *Snapshot) BatchByKey(owner, key string) *Batch {

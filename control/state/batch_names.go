@@ -52,6 +52,16 @@ func (c *change) supersede(b *Batch) {
 	}
 }
 
+// timeZoneOf returns the time zone of a new batch. A trial with the name of a schedule counts as its run, so it gets the
+// schedule's zone too.
+func (c *change) timeZoneOf(asked *Batch) string {
+	s := c.schedules.current().Find(asked.Template.Owner, asked.Name)
+	if s == nil || asked.RetryOf != "" {
+		return asked.TimeZone
+	}
+	return s.Input.TimeZone
+}
+
 // hasLaterRun reports whether a schedule with the name of a catch-up has started a run for a later time.
 func (c *change) hasLaterRun(catchUp *Batch) bool {
 	owner := catchUp.Template.Owner

@@ -14,7 +14,7 @@ import (
 func batchToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case StoreBatch:
-		store := &ecsv1.StoreBatch{Id: string(c.ID), Begin: fromBatch(c.Begin), First: uint32(c.First)}
+		store := &ecsv1.StoreBatch{Id: string(c.ID), Begin: fromBatch(c.Begin), First: uint32(c.First), After: string(c.After)}
 		for _, p := range c.Pieces {
 			store.Pieces = append(store.Pieces, fromPiece(p))
 		}
@@ -33,6 +33,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 	case UpdateBatch:
 		m.Kind = &ecsv1.Command_UpdateBatch{UpdateBatch: &ecsv1.UpdateBatch{Batch: string(c.Batch),
 			Parallel: uint32(c.Parallel), Rate: c.Rate, Paused: c.Paused}}
+	case PinImage:
+		m.Kind = &ecsv1.Command_PinImage{PinImage: &ecsv1.PinImage{Batch: string(c.Batch), Pin: wire.FromImagePin(c.Pin)}}
 	case MoveResults:
 		m.Kind = &ecsv1.Command_MoveResults{MoveResults: &ecsv1.MoveResults{Batch: string(c.Batch), Bundle: fromBundle(c.Bundle), Records: uint32(c.Records),
 			Staying: toStrings(c.Staying)}}
@@ -45,7 +47,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 func batchFromWire(m *ecsv1.Command) Command {
 	switch k := m.GetKind().(type) {
 	case *ecsv1.Command_StoreBatch:
-		c := StoreBatch{ID: task.ID(k.StoreBatch.GetId()), Begin: toBatch(k.StoreBatch.GetBegin()), First: int(k.StoreBatch.GetFirst())}
+		c := StoreBatch{ID: task.ID(k.StoreBatch.GetId()), Begin: toBatch(k.StoreBatch.GetBegin()), First: int(k.StoreBatch.GetFirst()),
+			After: task.ID(k.StoreBatch.GetAfter())}
 		for _, p := range k.StoreBatch.GetPieces() {
 			c.Pieces = append(c.Pieces, toPiece(p))
 		}
@@ -64,6 +67,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_UpdateBatch:
 		u := k.UpdateBatch
 		return UpdateBatch{Batch: task.ID(u.GetBatch()), Parallel: int(u.GetParallel()), Rate: u.Rate, Paused: u.Paused}
+	case *ecsv1.Command_PinImage:
+		return PinImage{Batch: task.ID(k.PinImage.GetBatch()), Pin: wire.ToImagePin(k.PinImage.GetPin())}
 	case *ecsv1.Command_MoveResults:
 		return MoveResults{Batch: task.ID(k.MoveResults.GetBatch()), Bundle: toBundle(k.MoveResults.GetBundle()), Records: int(k.MoveResults.GetRecords()),
 			Staying: toIDs(k.MoveResults.GetStaying())}
@@ -80,7 +85,7 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 	}
 	return &ecsv1.Batch{Template: wire.FromTask(b.Template), Items: uint32(b.Items), Parallel: uint32(b.Parallel), Quota: int64(b.Quota),
 		Rate: b.Rate, HaltFailures: uint32(b.Halt.Failures), HaltPercent: b.Halt.Percent, HaltNow: b.Halt.Now,
-		Paused: b.Paused,
+		Paused: b.Paused, ImagePin: wire.FromImagePin(b.Image), TimeZone: b.TimeZone,
 		Halted: b.Halted, CancelledAfterHalt: b.CancelledAfterHalt, OriginalItems: uint32(b.OriginalItems),
 		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns, Timing: fromTiming(b.Timing), InputOf: string(b.InputOf),
 		SharedFilesOf: string(b.SharedFilesOf), CatchUpAt: wire.FromTime(b.CatchUpAt), MissedAt: wire.FromTime(b.MissedAt),
@@ -95,7 +100,7 @@ func toBatch(m *ecsv1.Batch) *Batch {
 	}
 	return &Batch{Template: wire.ToTask(m.GetTemplate()), Items: int(m.GetItems()), Parallel: int(m.GetParallel()), Quota: int(m.GetQuota()),
 		Rate: m.GetRate(), Halt: Halt{Failures: int(m.GetHaltFailures()), Percent: m.GetHaltPercent(), Now: m.GetHaltNow()},
-		Paused: m.GetPaused(),
+		Paused: m.GetPaused(), Image: wire.ToImagePin(m.GetImagePin()), TimeZone: m.GetTimeZone(),
 		Halted: m.GetHalted(), CancelledAfterHalt: m.GetCancelledAfterHalt(), OriginalItems: int(m.GetOriginalItems()),
 		ItemFilesOf: task.ID(m.GetItemFilesOf()), Name: m.GetName(), Superseded: m.GetSuperseded(), Columns: m.GetColumns(),
 		Timing: toTiming(m.GetTiming()), InputOf: task.ID(m.GetInputOf()), SharedFilesOf: task.ID(m.GetSharedFilesOf()),

@@ -158,6 +158,15 @@ const LogVersionGPUs = 10
 // LogVersionOOMKills is the first log version with task.Spec.AllowOOMKills.
 const LogVersionOOMKills = 11
 
+// LogVersionImagePins is the first log version with PinImage.
+const LogVersionImagePins = 11
+
+// LogVersionOneRetry is the first log version with StoreBatch.After, and in which a batch has one retry at a time.
+const LogVersionOneRetry = 11
+
+// LogVersionTimeZones is the first log version with Batch.TimeZone.
+const LogVersionTimeZones = 11
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

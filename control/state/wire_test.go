@@ -70,6 +70,7 @@ func everyCommand() []state.Command {
 		state.StartItems{Batch: batchID(1), First: 3, Items: []state.StartedItem{{Args: []string{"a"}, Env: []string{"A=1"}, Secrets: []byte("sealed"), StdinSize: 2,
 			SecretEnvNames: []string{"S"}}}},
 		state.UpdateBatch{Batch: batchID(1), Parallel: 2, Rate: new(0.0), Paused: new(false)},
+		state.PinImage{Batch: batchID(1), Pin: task.ImagePin{Digest: "sha256:1", LocalID: "sha256:2"}},
 		state.StopBatch{Batch: batchID(1), Outcome: task.Cancelled, Reason: "why"},
 		state.ForgetBatches{Batches: []task.ID{batchID(1), batchID(2)}},
 		state.Found{Cluster: "01cluster"},

@@ -1,4 +1,5 @@
-// Package crontab computes the due times of a cron expression in a time zone.
+// Package crontab computes the due times of a cron expression in a time zone. It also has what else a crontab's
+// user expects: the zone's file for the programs, and the refusal of spellings that mean something else here.
 //
 // When the zone's clocks change, it does what Debian's cron does. An expression that names its hours keeps its number
 // of runs per day: a time that the clocks skip is due at the moment of the change, and a time that they repeat is due only
@@ -124,10 +125,7 @@ func (x *Times) Next(t time.Time) time.Time {
 	namesHours := x.wall.Hour&allHours != allHours
 	// Each round looks at one period in which the zone has a constant offset.
 	for from := t.Truncate(time.Second).Add(time.Second).In(x.zone); ; {
-		start, end := from.ZoneBounds()
-		if !end.IsZero() && !end.After(from) { // Go reports that on the last day of some leap years
-			end = end.Add(24 * time.Hour)
-		}
+		start, end := zoneBounds(from)
 		shown := reading(from).Add(-time.Second)
 		// Go on from the last reading before the change. That includes the skipped times, and leaves out the repeated ones.
 		if before := reading(start.Add(-time.Second)); namesHours && (from.Equal(start) || before.After(shown)) {
@@ -142,6 +140,15 @@ func (x *Times) Next(t time.Time) time.Time {
 			from = due.Add(-48 * time.Hour)
 		}
 	}
+}
+
+// zoneBounds is t.ZoneBounds with an end that is zero or after t.
+func zoneBounds(t time.Time) (start, end time.Time) {
+	start, end = t.ZoneBounds()
+	if !end.IsZero() && !end.After(t) { // Go reports that on the last day of some leap years
+		end = end.Add(24 * time.Hour)
+	}
+	return start, end
 }
 
 // reading returns the time in UTC that looks as t does in its own zone.

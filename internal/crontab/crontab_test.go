@@ -88,16 +88,25 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 	}
 }
 
-func TestExpressionsThatMisleadGetAWarning(t *testing.T) {
+func TestExpressionsThatMisleadAreRefusedUnlessCronTakesThemAlike(t *testing.T) {
 	for expression, want := range map[string]string{
-		"0 0 1-7 * */7": "sun#1", "0 0 1-7 * sun": "sun#1", "0 0 */2 * mon": "either", "0 0 L * fri": "either",
-		"0 0 * * 1/2": "Sunday", "0 0 * * tue,FRI/2": "Sunday", "0 0 * * 1/1": "Sunday", "0 24/6 * * *": "24 is not",
-		"0 0 * * sun#1": "", "0 0 1-7 * ?": "", "0 0 * * */2": "", "0 0 * * 0/2": "", "0 0 * * 2/2": "",
-		"0 0 * * 1-7/2": "", "0 0 */1 * mon": "", "@weekly": "", "30/30 * * * *": "",
+		"0 0 1-7 * */7": "write 0-6/7", "0 0 */2 * mon": "write 1-31/2", "0 0 * * 1/2": "write 1-6/2",
+		"0 0 * * tue,FRI/2": "FRI-7/2", "0 0 * * 1/1": "Sunday", "0 24/6 * * *": "write */6",
+		"0 0 1-7 * sun": "warning", "0 0 L * fri": "warning", "0 0 1-7 * 0-6/7": "warning", "0 0 1-31/2 * mon": "warning",
+		"0 0 * * sun#1": "", "0 0 1-7 * ?": "", "0 0 * * */2": "", "0 0 * * 0/2": "", "0 0 * * 2/2": "", "0 0 * * FRI-7/2": "",
+		"0 0 * * 1-7/2": "", "0 0 * * 1-6/2": "", "0 0 */1 * mon": "", "@weekly": "", "30/30 * * * *": "",
 	} {
-		got := strings.Join(Warnings(expression), "; ")
+		got := ""
+		if err := CheckNew(expression); err != nil {
+			got = err.Error()
+		} else if Warning(expression) != "" {
+			got = "warning"
+		}
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%q: got %q, want %q", expression, got, want)
+		}
+		if _, err := Parse(expression, time.UTC); err != nil {
+			t.Errorf("a stored schedule with %q would stop: %v", expression, err)
 		}
 	}
 }

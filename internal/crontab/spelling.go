@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	cron "github.com/netresearch/go-cron"
 
@@ -75,41 +76,63 @@ func NeedsNewParser(expression string) bool {
 	return false
 }
 
-// Warnings says where a valid expression probably has other times than its author expects.
-func Warnings(expression string) (warnings []string) {
+// restrictsBothDays reports whether a day is due if it matches either of the two fields for days.
+func restrictsBothDays(wall *cron.SpecSchedule) bool {
+	const star = 1 << 63 // the parser's bit for a field without a restriction
+	return (wall.Dom|wall.Dow)&star == 0
+}
+
+// Warning says where a valid expression has the same times as in cron, but probably not those that its author expects.
+func Warning(expression string) string {
 	fields := strings.Fields(expression)
 	wall, err := parseFields(strings.TrimSpace(expression))
-	if err != nil || len(fields) != len(values) {
-		return nil
+	if err != nil || len(fields) != len(values) || !restrictsBothDays(wall) {
+		return ""
 	}
-	const star = 1 << 63 // the parser's bit for a field without a restriction
-	if (wall.Dom|wall.Dow)&star == 0 {
-		warnings = append(warnings, fmt.Sprintf("the schedule runs on each day that matches either the day of the month "+
-			`%s or the weekday %s; for a day such as the month's first Sunday, write "0 0 * * sun#1"`,
-			fields[dayOfMonth], fields[dayOfWeek]))
+	return fmt.Sprintf("the schedule runs on each day that matches either the day of the month "+
+		`%s or the weekday %s; for a day such as the month's first Sunday, write "0 0 * * sun#1"`,
+		fields[dayOfMonth], fields[dayOfWeek])
+}
+
+// CheckNew refuses an expression that Parse refuses, or on whose meaning cron and Kubernetes do not agree. Parse still
+// takes the latter, because stored schedules may have them.
+func CheckNew(expression string) error {
+	times, err := Parse(expression, time.UTC)
+	fields := strings.Fields(expression)
+	if err != nil || len(fields) != len(values) {
+		return err
 	}
 	for i, field := range fields {
 		for part := range strings.SplitSeq(field, ",") {
-			if warning := warningOfStep(i, part); warning != "" {
-				warnings = append(warnings, warning)
+			if err := checkStep(i, part); err != nil {
+				return err
 			}
 		}
 	}
-	return warnings
+	days := [...]struct{ field, all string }{{fields[dayOfMonth], "1-31"}, {fields[dayOfWeek], "0-6"}}
+	for _, day := range days {
+		if strings.HasPrefix(day.field, "*") && restrictsBothDays(times.wall) {
+			return fmt.Errorf("with %s, a day must match both fields for days in cron, but only one of them in Kubernetes: "+
+				`write %s for either, or "0 0 * * sun#1" for a day such as the month's first Sunday`,
+				day.field, day.all+day.field[1:])
+		}
+	}
+	return nil
 }
 
-// warningOfStep is Warnings for a part such as 1/2, whose range has no end.
-func warningOfStep(field int, part string) string {
+// checkStep is CheckNew for a part such as 1/2, whose range has no end.
+func checkStep(field int, part string) error {
 	const sunday = 1 // the parser's bit
 	first, step, _ := strings.Cut(part, "/")
 	whole, alone := parsePart(field, part), parsePart(field, first)
 	switch {
 	case step == "" || whole == nil || strings.Contains(first, "-"):
 	case alone == nil:
-		return fmt.Sprintf("in %s, %s is not a value of its field; check the schedule's next times", part, first)
-	case field == dayOfWeek && whole.Dow&^alone.Dow&sunday != 0:
-		return fmt.Sprintf("the weekday %s includes Sunday, unlike in Kubernetes; write %s-sat/%s to leave it out",
+		return fmt.Errorf("in %s, %s is not a value of its field: write */%s, or begin the step at a value of the field",
 			part, first, step)
+	case field == dayOfWeek && whole.Dow&^alone.Dow&sunday != 0:
+		return fmt.Errorf("the weekday %s includes Sunday in some programs, but not in Kubernetes: "+
+			"write %s-6/%s to leave it out, or %[2]s-7/%[3]s to include it", part, first, step)
 	}
-	return ""
+	return nil
 }

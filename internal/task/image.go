@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"strings"
 	"time"
 )
@@ -54,6 +55,22 @@ func (s *Spec) PinnedImage() string {
 	}
 	return s.Image + "@" + s.Stored.Digest
 }
+
+// ImagePin identifies the one image that all items of a batch run, wherever its tag points later. The zero value means
+// that no item has looked up the tag yet.
+type ImagePin struct {
+	// Digest is the image's digest in its registry, which covers all its platforms. A local image has one only if
+	// Docker Engine has pulled or pushed it.
+	Digest string
+	// LocalID is the ID of a local image in Docker Engine, and is empty for an image from a registry.
+	LocalID string
+}
+
+// IsZero reports whether no image is pinned.
+func (p ImagePin) IsZero() bool { return p == ImagePin{} }
+
+// String returns the digest that users see.
+func (p ImagePin) String() string { return cmp.Or(p.Digest, p.LocalID) }
 
 // ImageKey lets an agent fetch a stored image. It is the random id of the image's configuration, which callers never
 // see. It is valid as the tag of an image.

@@ -206,6 +206,8 @@ type Batch struct {
 	FinishedAt     time.Time     `json:"finished_at,omitzero"`
 	// FilesStored means that the object store has the files that Spec.AwaitFiles announces.
 	FilesStored bool `json:"files_stored,omitempty"`
+	// ImageDigest is the digest of the one image that all items run. It is empty until an item has looked up the tag.
+	ImageDigest string `json:"image_digest,omitempty"`
 	// Spec is what the items have in common, and ItemPattern what each of them adds.
 	Spec        Spec        `json:"spec"`
 	ItemPattern ItemPattern `json:"item_pattern,omitzero"`
@@ -260,6 +262,7 @@ type BatchResult struct {
 	Signal           string   `json:"signal,omitempty"`
 	Reason           string   `json:"reason,omitempty"`
 	Hint             string   `json:"hint,omitempty"`
+	ImageDigest      string   `json:"image_digest,omitempty"`
 	Stdout           *Stream  `json:"stdout,omitempty"`
 	Stderr           *Stream  `json:"stderr,omitempty"`
 	OutputIncomplete bool     `json:"output_incomplete,omitempty"`

@@ -163,8 +163,8 @@ func (c *Client) UpdateBatch(ctx context.Context, id string, change BatchUpdate)
 }
 
 // RetryBatch submits the items of a finished batch that did not succeed, or whose result is gone, as a new batch.
-// key is as for SubmitBatch. If the batch has not finished, or has no such item, the error is a *Problem
-// with the code CodeNothingToRetry.
+// key is as for SubmitBatch. Items that have succeeded in another retry are left out. If the batch or another retry of
+// it has not finished, or if no item is left, the error is a *Problem with the code CodeNothingToRetry.
 func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error) {
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
 	return store[Batch](ctx, c, call{path: batchPath(id) + "/retry", header: header})

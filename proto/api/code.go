@@ -172,7 +172,7 @@ func Codes() []CodeInfo {
 		{CodeNoPortDomain, http.StatusConflict, "The cluster has no domain for ports", false,
 			"The HTTP addresses of ports need a domain of their own, which an admin sets with ecsctl cluster set port_domain=NAME."},
 		{CodeNothingToRetry, http.StatusConflict, "The batch can't be retried", false,
-			"The batch has not finished, or all of its items have succeeded; the detail says which."},
+			"The batch or another retry of it has not finished, or all of its items have succeeded; the detail says which."},
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,
 			"The path does not support this method; the Allow header lists the methods that it supports."},
 		{CodeKeyConflict, http.StatusConflict, "The idempotency key was used before", false,

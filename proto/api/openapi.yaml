@@ -1588,8 +1588,9 @@ paths:
       description: |
         Submits a new batch with the items that failed, that were cancelled, or whose result the cluster no longer has.
         Only the owner of a batch may retry it. If the batch's task is `at_most_once`, items that succeeded never run
-        again, even if their result is gone. To try the remaining failures once more, retry the new batch. If you retry
-        the first batch a second time instead, all items that failed in the first batch run again.
+        again, even if their result is gone. Items that have succeeded in another retry are left out. A batch has one
+        unfinished retry at a time, and the refusal of a second one names the first in `batch`. The retry looks up the
+        tag of its image again.
 
         The body is optional, and says what differs from the earlier batch. The changed task is checked like a new task.
         If the new image is in another registry, the earlier `registry_auth` is dropped. If the new `cpu` is above the
@@ -1608,7 +1609,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The batch belongs to another key, or the key''s role or quotas forbid its task (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoBatch'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, all its items have succeeded, or its files never arrived or are gone (`nothing_to_retry`). The `Idempotency-Key` was already used with a different request (`key_conflict`). The retry has new files, which the cluster accepts only after its upgrade is finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch or another retry of it has not finished, all its items have succeeded, or its files never arrived or are gone (`nothing_to_retry`). The `Idempotency-Key` was already used with a different request (`key_conflict`). The retry has new files, which the cluster accepts only after its upgrade is finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Unschedulable'}
@@ -4703,7 +4704,8 @@ components:
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'The number of items, counted from the first item, whose own files are in the object store'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch, or that a retry repeats items which succeeded in an earlier retry. It is for the response to a submission, a retry or an update. `GET /v2/batches/{id}` has it only if the batch has the name of a schedule that has not started it.'}
+        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch. It is for the response to a submission, a retry or an update. `GET /v2/batches/{id}` has it only if the batch has the name of a schedule that has not started it.'}
+        image_digest: {type: string, description: 'The digest of the one image that all items run. The field is absent until an item has looked up the tag.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
         retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
         name: {type: string, description: 'The name with which the batch was submitted. A retry has the name of the batch that it repeats.'}
@@ -4819,6 +4821,7 @@ components:
         reason: {type: string, description: 'Why the item has this outcome, as human-readable text'}
         refused_hosts: {type: array, maxItems: 32, items: {$ref: '#/components/schemas/RefusedHost'}, description: 'The last 32 hosts that the finished task was not allowed to reach. The most recently refused host is last.'}
         hint: {type: string, description: 'A guess at what a failed program may have lacked, as human-readable text'}
+        image_digest: {type: string, description: 'The digest of the image that the item ran'}
         warning: {type: string, description: 'Why the item may not have done what was meant, as in a `Task`'}
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output, up to `max_inline`'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error, up to `max_inline`'}
@@ -4895,7 +4898,7 @@ components:
       required: [cron, task]
       properties:
         cron: {type: string, description: 'When the schedule runs: minute, hour, day of the month, month and day of the week, as in `0 3 * * *`. The words `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` work too.'}
-        time_zone: {type: string, default: UTC, description: 'The time zone of `cron`, such as `Europe/Berlin`'}
+        time_zone: {type: string, default: UTC, description: 'The time zone of `cron`, such as `Europe/Berlin`. If you give it, the programs run in it too, unless the task sets `TZ`.'}
         overlap: {type: boolean, description: 'Starts a run even while a batch with the schedule''s name is unfinished. By default, that run is skipped.'}
         task: {$ref: '#/components/schemas/TaskRequest', description: 'The task, with the same restrictions as in a batch. Its `retention` is 7 days by default.'}
         webhook: {$ref: '#/components/schemas/Webhook', description: 'The webhook that the cluster calls when a run has finished, was skipped or could not start'}
@@ -4926,6 +4929,7 @@ components:
         key_expires_at: {type: string, format: date-time, description: 'When the key with which the schedule runs expires, which stops the schedule. It is absent if the key never expires, or was revoked.'}
         cron: {type: string, description: 'When the schedule runs'}
         time_zone: {type: string, description: 'The time zone of `cron`, whose offsets the times in `next` and `runs` have'}
+        sets_tz: {type: boolean, description: 'The programs run in `time_zone`. The field is absent if the request named no zone, or if release 1.5.0 or an earlier one stored the schedule.'}
         overlap: {type: boolean, description: 'Runs may overlap'}
         paused: {type: boolean, description: 'The schedule skips its due times until it is resumed'}
         stopped_because: {type: string, description: 'Why the schedule cannot start any run, for example because its key was revoked'}

@@ -14,7 +14,7 @@ import (
 type Timing struct {
 	// Cron has the five fields of a crontab, as in "0 3 * * *", or is a word such as "@daily".
 	Cron string `json:"cron"`
-	// TimeZone is a name such as "Europe/Berlin". The default is UTC.
+	// TimeZone is a name such as "Europe/Berlin". The programs run in it too. The default is UTC.
 	TimeZone string `json:"time_zone,omitempty"`
 	// Overlap starts a run even while a batch with the schedule's name is unfinished. By default, that run is skipped.
 	Overlap bool `json:"overlap,omitempty"`
@@ -36,6 +36,9 @@ type Schedule struct {
 	// KeyExpiresAt is when the key with which the schedule runs expires, which stops the schedule. Zero: never.
 	KeyExpiresAt time.Time `json:"key_expires_at,omitzero"`
 	Timing
+	// SetsTZ is true if the programs run in TimeZone. That is so if the request that stored the schedule named the zone,
+	// unless the cluster was older than release 1.6.0 then.
+	SetsTZ bool `json:"sets_tz,omitempty"`
 	Paused bool `json:"paused,omitempty"`
 	// StoppedBecause says why the schedule cannot start any run, for example because its key was revoked.
 	StoppedBecause string `json:"stopped_because,omitempty"`

@@ -229,28 +229,6 @@ func TestWithoutAStoreARetryBringsBackWhatIsGone(t *testing.T) {
 	})
 }
 
-func TestASecondRetryOfOneBatchNamesTheRetryThatHasMendedItems(t *testing.T) {
-	simulation.Bubble(t, fewRecords, func(c *simulation.Cluster) {
-		b := startBatch(c, api.BatchRequest{Task: simulation.Script("sleep")}, []api.BatchItem{{Args: []string{"2s"}}})
-		_, err := b.client.CancelBatch(c.T.Context(), b.id)
-		if b.rested(); err != nil {
-			c.T.Fatal(err)
-		}
-		first, err := b.client.RetryBatch(c.T.Context(), b.id, "first")
-		if err != nil || first.Warning != "" {
-			c.T.Fatalf("got %+v, %v", first, err)
-		}
-		time.Sleep(time.Minute)
-		if second, err := b.client.RetryBatch(c.T.Context(), b.id, ""); err != nil || !strings.Contains(second.Warning, "retry batch "+first.ID) {
-			t.Errorf("the second retry: got %+v, %v", second, err)
-		}
-		time.Sleep(time.Minute)
-		if repeated, err := b.client.RetryBatch(c.T.Context(), b.id, "first"); err != nil || repeated.Warning != "" {
-			t.Errorf("the first request again: got %+v, %v", repeated, err)
-		}
-	})
-}
-
 func TestARetryReplacesTheResultsInADamagedBundle(t *testing.T) {
 	withStore(t, fewRecords, func(c stored) {
 		r := api.BatchRequest{Task: simulation.Script("eprint", strings.Repeat("x", 4000), ";", "print")}

@@ -2,7 +2,11 @@
 
 package system
 
-import "testing"
+import (
+	"testing"
+
+	harness "ecs/test/harness/cluster"
+)
 
 // TestScheduledRuns checks with real containers what each run looks up again, and that the clock starts a run.
 func TestScheduledRuns(t *testing.T) {
@@ -46,4 +50,21 @@ func TestScheduledRuns(t *testing.T) {
 	check(`for try in $(seq 90); do ecsctl logs stale >&2 || break; sleep 1; done
 		ecsctl wait stale || ecsctl batch results stale || grep -c 'was paused' log`, "3\n")
 	check(`ecsctl schedules rm tick prices stale; ecsctl schedules ls -q; ecsctl images rm nightly >&2`, "tick\nprices\nstale\n")
+}
+
+// TestAScheduleRunsInItsTimeZone uses an image without zone data. The two moments are in summer and in winter.
+func TestAScheduleRunsInItsTimeZone(t *testing.T) {
+	t.Parallel()
+	r := &pageReader{cluster: sharedClusterAs(t, `{"role":"run"}`), dir: t.TempDir()}
+	check := func(flags, want string) {
+		t.Helper()
+		r.check(t, `exec 2>log; ecsctl run --name zone --schedule '0 3 29 2 *' `+flags+" "+harness.Busybox+` \
+			sh -c 'for at in 1814482800 1798758000; do date -d @$at +\%FT\%R\%z; done' &&
+			ecsctl batch results "$(ecsctl schedules start zone --at 2024-02-29)" || cat log`, want)
+	}
+	check("--time-zone Europe/Berlin --user 1000", "2027-07-02T01:00+0200\n2027-01-01T00:00+0100\n")
+	check("--time-zone Europe/Berlin -e TZ=Asia/Tokyo", "2027-07-02T08:00+0900\n2027-01-01T08:00+0900\n")
+	check("", "2027-07-01T23:00+0000\n2026-12-31T23:00+0000\n")
+	r.check(t, `ecsctl run --name zone --schedule @daily `+harness.Busybox+` date "+\%F" 2>log || grep -o 'write +%F' log
+		ecsctl schedules rm zone`, "write +%F\nzone\n")
 }

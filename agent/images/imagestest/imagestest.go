@@ -2,6 +2,7 @@
 package imagestest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,6 +32,7 @@ const slowPull = time.Minute
 //	invalid      image_invalid
 //	slow         takes a minute the first time
 //	hang         never arrives
+//	moving       has another digest for each task, unless the request has a pin
 //
 // Any other image is available at once. Images is safe for concurrent use.
 type Images struct {
@@ -79,8 +81,12 @@ func (i *Images) Ensure(ctx context.Context, q images.Request) (runtime.Image, e
 		}
 	}
 	i.Add(q.Ref)
-	sum := sha256.Sum256([]byte(q.Ref))
-	id := "sha256:" + hex.EncodeToString(sum[:])
+	content := q.Ref
+	if base == "moving" {
+		content += string(q.Task)
+	}
+	sum := sha256.Sum256([]byte(content))
+	id := cmp.Or(q.Pin.Digest, "sha256:"+hex.EncodeToString(sum[:]))
 	return runtime.Image{ID: id, Digest: id}, nil
 }
 

@@ -83,13 +83,24 @@ func (s *Images) Inspect(ctx context.Context, ref string) (runtime.NodeImage, er
 	if err != nil {
 		return runtime.NodeImage{}, fmt.Errorf("inspect image: %w", err)
 	}
+	return s.lookUpCached(ctx, name.String(), ref)
+}
+
+// InspectID implements runtime.ImageStore.
+func (s *Images) InspectID(ctx context.Context, id string) (runtime.NodeImage, error) {
+	return s.lookUpCached(ctx, id, id)
+}
+
+// lookUpCached is LookUp with the cache. ref is the name as the caller has given it.
+func (s *Images) lookUpCached(ctx context.Context, name, ref string) (runtime.NodeImage, error) {
 	s.watch.Do(s.watchEvents)
-	found, known, version := s.lookups.get(name.String())
+	found, known, version := s.lookups.get(name)
 	if known {
 		return found, nil
 	}
-	if found, err = s.LookUp(ctx, name.String()); err == nil {
-		s.lookups.put(name.String(), found, version)
+	found, err := s.LookUp(ctx, name)
+	if err == nil {
+		s.lookups.put(name, found, version)
 	} else if errdefs.IsInternal(err) && strings.HasSuffix(err.Error(), "no such file or directory") {
 		err = &runtime.UnreadableImage{Ref: ref, Err: err}
 	}
@@ -109,6 +120,11 @@ func (s *Images) LookUp(ctx context.Context, name string) (runtime.NodeImage, er
 		Tagged: slices.ContainsFunc(found.RepoTags, isOperatorsTag), DiffIDs: found.RootFS.Layers}
 	if found.Variant != "" {
 		stored.Platform += "/" + found.Variant
+	}
+	for _, ref := range found.RepoDigests {
+		if full, err := canonical(ref); err == nil {
+			stored.RepoDigests = append(stored.RepoDigests, full.String())
+		}
 	}
 	return stored, nil
 }

@@ -101,6 +101,24 @@ func TestNothingToRetryIsASuccess(t *testing.T) {
 	mentions(t, stderr, "has not finished")
 }
 
+func TestARetryOfAnEarlierBatchLeavesOutWhatHasBeenFixed(t *testing.T) {
+	w := newTeam(t)
+	stdout, _ := w.ecsctl(0, "a\nb!\nc!!", "batch run --detach --name prices i")
+	first := strings.TrimSpace(stdout)
+	w.ecsctl(1, "", "batch results "+first)
+	w.mended.Store(1)
+	w.ecsctl(1, "", "batch retry --memory 64m "+first)
+	w.mended.Store(2)
+	w.prints("c!!\n", "", "batch retry "+first)
+	for _, ref := range []string{first, "prices"} {
+		mentions(t, w.prints("", "", "batch retry "+ref), "nothing to retry")
+	}
+	w.prints("a\nb!\nc!!\n", "", "batch results prices")
+	if got := w.runs.Load(); got != 3+2+1 {
+		t.Errorf("got %d runs, want 6", got)
+	}
+}
+
 func TestANameStandsForItsNewestRunWithItsRetries(t *testing.T) {
 	w := newTeam(t)
 	w.ecsctl(0, "monday", "batch run --name Prices i")

@@ -20,7 +20,7 @@ func retryCommand(e *cli.Env) *cobra.Command {
 batch with the same command, flags and files, which this command follows as ecsctl batch
 run does. Items that succeeded run again only if the cluster no longer has their results.
 A NAME continues from the last retry of its newest run. If there is nothing to retry, the
-command prints nothing on stdout, and succeeds.
+command prints nothing on stdout, and succeeds. It fails while another retry is unfinished.
 
 Flags change the new batch's image, files, variables, hosts, limits and pace. Whatever you
 leave out stays as it was. Afterwards, ecsctl batch results with the NAME or with --retries
@@ -75,8 +75,13 @@ prints the output of all items once, in the order of the input.`,
 			}
 			return b, nil
 		})
+		refusal, refused := errors.AsType[*api.Problem](err)
+		if !refused || refusal.Code != api.CodeNothingToRetry {
+			return err
+		}
+		id = cmp.Or(refusal.Batch, id) // another retry may have continued the batch
 		// The cluster has the same refusal for a batch that is unfinished or lacks its files.
-		if errors.Is(err, &api.Problem{Code: api.CodeNothingToRetry}) && hasSucceeded(ctx, client, id) {
+		if hasSucceeded(ctx, client, id) {
 			e.Say("there is nothing to retry, because no item of batch %s has failed", id)
 			return nil
 		}

@@ -162,6 +162,12 @@ func showBatch(w io.Writer, b *api.Batch, now time.Time, retries ...*api.Batch) 
 	}
 	s.Line("Webhook", webhookText(b.Webhook, now))
 	s.Line("Image", b.Spec.Image)
+	s.Line("Image digest", b.ImageDigest)
+	for _, retry := range retries {
+		if retry.ImageDigest != "" && retry.ImageDigest != b.ImageDigest {
+			s.Line("Image digest", retry.ImageDigest+" in the retry "+retry.ID)
+		}
+	}
 	s.Line("Command", shellwords.Join(slices.Concat(b.Spec.Command, b.ItemPattern.Args)))
 	if b.Spec.FilesTarBytes > 0 {
 		s.Line("Files", cli.BytesText(b.Spec.FilesTarBytes)+" as a tar")

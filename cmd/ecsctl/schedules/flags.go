@@ -43,7 +43,7 @@ func (f *Flags) Declare(set *pflag.FlagSet) {
 	f.set = set
 	set.Var((*cronValue)(f), "schedule",
 		"run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces the schedule of that name")
-	set.StringVar(&f.TimeZone, "time-zone", "", "`ZONE` of --schedule, such as Europe/Berlin (default UTC)")
+	set.StringVar(&f.TimeZone, "time-zone", "", "`ZONE` of --schedule and of its programs, such as Europe/Berlin (default UTC)")
 	set.BoolVar(&f.Overlap, "overlap", false, "start a scheduled run even if the previous one has not finished, instead of skipping it")
 }
 
@@ -62,11 +62,10 @@ func (f *Flags) Check() error {
 		return errors.New("--schedule can be given only once: list the times, as in '0 3,15 * * *', " +
 			"or store a second schedule with another name")
 	}
-	zone, err := crontab.Zone(f.TimeZone)
-	if err != nil {
+	if _, err := crontab.Zone(f.TimeZone); err != nil {
 		return fmt.Errorf("--time-zone: %w", err)
 	}
-	if _, err := crontab.Parse(f.Cron, zone); err != nil {
+	if err := crontab.CheckNew(f.Cron); err != nil {
 		return fmt.Errorf("--schedule: %w", err)
 	}
 	if !f.set.Changed("name") {

@@ -103,6 +103,9 @@ func show(w io.Writer, s *api.Schedule) error {
 	sheet, yes := cli.NewSheet(w), map[bool]string{true: "yes", false: "no"}
 	sheet.Line("Name", s.Name)
 	sheet.Line("Schedule", s.Cron+" in "+s.TimeZone)
+	if !s.SetsTZ && s.TimeZone != "UTC" {
+		sheet.Line("Programs", "run in the zone of their image; store the schedule again to run them in "+s.TimeZone)
+	}
 	sheet.Line("State", outlook(s))
 	if a := s.Attention; a != nil && a.Reason != api.ScheduleStopped {
 		sheet.Line("Needs attention", a.Cause)

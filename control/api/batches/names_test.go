@@ -25,6 +25,7 @@ func TestANameStandsOnlyForItsNewestRun(t *testing.T) {
 		t.Errorf("got %+v, want Monday's batch with its retry", got)
 	}
 
+	endItem(w, retry, 0, 1)
 	tuesday := run(0)
 	w.Batch(w.Do(http.MethodPost, "/v2/batches/"+monday.ID+"/retry", ""))
 	if got := newest(); got.ID != tuesday.ID || !got.Finished() || got.FinishedAt.IsZero() || len(results(w, got, "?retries=true&wait=1m").Results) > 0 {

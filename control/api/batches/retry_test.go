@@ -30,6 +30,10 @@ func TestARetryChangesOnlyWhatItNames(t *testing.T) {
 		s.Timeouts.Run != api.Duration(9*time.Second) || s.Timeouts.Pull != api.Duration(7*time.Second) || b.Parallel != 3 || b.Rate != 5 || b.Halt.Failures != 4 {
 		t.Errorf("got %+v", b)
 	}
+	if p := w.Problem(w.Do(http.MethodPost, path, ""), http.StatusConflict, api.CodeNothingToRetry); p.Batch != b.ID {
+		t.Errorf("a second retry: got %+v, want the ID of the first", p)
+	}
+	w.Batch(w.Do(http.MethodPost, "/v2/batches/"+b.ID+"/cancel", ""))
 	b = w.Batch(w.Do(http.MethodPost, path, `{"resources":{"cpu_limit":0.1},"parallel":1,"halt":{"percent":5}}`))
 	if b.Spec.Image != "busybox:1" || b.Spec.Resources.CPU != 100 || b.Parallel != 1 || b.Rate != 2 || *b.Halt != (api.BatchHalt{Percent: 5}) {
 		t.Errorf("got %+v", b)
@@ -60,12 +64,12 @@ func TestTheChangesOfARetryAreCheckedLikeANewTask(t *testing.T) {
 
 func TestTheKeyOfARetryCoversItsChanges(t *testing.T) {
 	w := apitest.NewWorld(t)
-	path := retryPath(w, apitest.BatchHead)
 	for key, bodies := range map[string]struct{ first, same, other string }{
 		"none":   {"", "{}", `{"failed_only":true}`},
 		"order":  {`{"parallel":1,"files_tar":"a"}`, `{"files_tar":"a", "parallel":1}`, `{"parallel":1,"files_tar":"b"}`},
 		"digest": {`{"files_tar":"a","files_digest":"1"}`, `{"files_tar":"b","files_digest":"1"}`, `{"files_tar":"a","files_digest":"2"}`},
 	} {
+		path := retryPath(w, apitest.BatchHead)
 		post := func(body string) apitest.Answer { return w.Do(http.MethodPost, path, body, "Idempotency-Key", key) }
 		if w.Batch(post(bodies.first)).ID != w.Batch(post(bodies.same)).ID {
 			t.Errorf("%s: got two batches, want one", key)

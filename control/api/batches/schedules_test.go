@@ -11,6 +11,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
+	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/fake/apitest"
 	"ecs/test/fake/layers"
@@ -106,18 +107,52 @@ func TestAScheduleSaysWhenItsKeyExpires(t *testing.T) {
 	}
 }
 
-func TestLikelyMistakesInAScheduleGetAWarning(t *testing.T) {
+func TestLikelyMistakesInAScheduleAreRefused(t *testing.T) {
 	w := apitest.NewWorld(t)
 	for body, want := range map[string]string{
 		strings.Replace(nightly, "* * *", "1-7 * */7", 1):       "sun#1",
-		strings.Replace(nightly, "* * *", "* * 1/2", 1):         "includes Sunday",
-		strings.Replace(nightly, `"date"`, `"date","+\\%F"`, 1): "backslash",
-		strings.Replace(nightly, `"date"`, `"date","+%F"`, 1):   "",
+		strings.Replace(nightly, "* * *", "* * 1/2", 1):         "1-6/2",
+		strings.Replace(nightly, `"date"`, `"date","+\\%F"`, 1): "write +%F",
 	} {
-		got := apitest.DecodeAs[api.Schedule](t, w.Do(http.MethodPut, "/v2/schedules/a", body)).Warning
-		if !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%s: got %q, want %q", body, got, want)
+		got := apitest.DecodeAs[api.Problem](t, w.Do(http.MethodPut, "/v2/schedules/a", body))
+		if got.Status != http.StatusBadRequest || len(got.Errors) != 1 || !strings.Contains(got.Errors[0].Detail, want) {
+			t.Errorf("%s: got %+v, want %q", body, got, want)
 		}
+	}
+	w.Problem(w.Do(http.MethodGet, "/v2/schedules/a", ""), http.StatusNotFound, api.CodeNotFound)
+	asInCron := strings.Replace(nightly, "* * *", "1-7 * sun", 1)
+	got := apitest.DecodeAs[api.Schedule](t, w.Do(http.MethodPut, "/v2/schedules/a", asInCron))
+	if !strings.Contains(got.Warning, "sun#1") {
+		t.Errorf("got the warning %q", got.Warning)
+	}
+}
+
+func TestRunsHaveTheTimeZoneThatWasNamedSinceTheUpgrade(t *testing.T) {
+	w := apitest.NewWorld(t, apitest.BeforeUpgrade)
+	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionTimeZones - 1})
+	wantZone := func(want string) {
+		t.Helper()
+		run := w.Batch(w.Do(http.MethodPost, "/v2/schedules/a/start", ""))
+		w.Batch(w.Do(http.MethodPost, "/v2/batches/"+run.ID+"/cancel", ""))
+		retry := w.Batch(w.Do(http.MethodPost, "/v2/batches/"+run.ID+"/retry", ""))
+		trial := w.Batch(w.Do(http.MethodPost, "/v2/batches", `{"name":"a","task":{"image":"i"}}`))
+		w.Batch(w.Do(http.MethodPost, "/v2/batches/"+retry.ID+"/cancel", ""))
+		for _, id := range []string{run.ID, retry.ID, trial.ID} {
+			if got := w.Snapshot().Batch(task.ID(id)).TimeZone; got != want {
+				t.Errorf("got the zone %q, want %q", got, want)
+			}
+		}
+		s := apitest.DecodeAs[api.Schedule](t, w.Do(http.MethodGet, "/v2/schedules/a", ""))
+		if s.SetsTZ != (want != "") || len(s.Spec.Env) > 0 {
+			t.Errorf("with the zone %q: got %+v", want, s)
+		}
+	}
+	w.Do(http.MethodPut, "/v2/schedules/a", nightly)
+	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionTimeZones})
+	wantZone("")
+	for _, zone := range []string{"Asia/Tokyo", "Europe/Berlin", "UTC", ""} {
+		w.Do(http.MethodPut, "/v2/schedules/a", strings.Replace(nightly, "Asia/Tokyo", zone, 1))
+		wantZone(zone)
 	}
 }
 

@@ -44,7 +44,7 @@ func submissionOf(head *codec.BatchHead, draft *batch.Draft) intake.Submission {
 	head.Canonical = func() []byte { return canonical }
 	head.Spec.FilesTar = nil // the draft has it
 	return intake.Submission{Request: head.Request, Items: draft, ItemFiles: head.ItemFiles, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt,
-		Name: head.Name, Columns: head.Columns, Pattern: head.Pattern, Timing: head.Timing}
+		Name: head.Name, Columns: head.Columns, Pattern: head.Pattern, Timing: head.Timing, TimeZone: head.TimeZone}
 }
 
 // refuseAndDrain sends a refusal and then drains the request's body. The refusal comes first, so that a client that reads
@@ -104,8 +104,8 @@ func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.S
 
 // respondWithNew answers with a batch that has just been submitted, unless its submission has failed with err.
 func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *state.Batch, err error, warnings ...string) error {
-	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeKeyConflict {
-		return &api.Problem{Code: api.CodeKeyConflict, Detail: refused.Message, Batch: string(refused.Task)}
+	if refused, ok := errors.AsType[*task.Error](err); ok && isAboutABatch(refused) {
+		return &api.Problem{Code: api.Code(refused.Code), Detail: refused.Message, Batch: string(refused.Task)}
 	}
 	if err != nil {
 		return err
@@ -115,4 +115,9 @@ func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *st
 	v := codec.RenderBatch(b)
 	v.Warning = joinWarnings(append(warnings, h.Batches.Warning(b), h.nameWarning(b))...)
 	return route.WriteJSON(w, http.StatusAccepted, v)
+}
+
+// isAboutABatch reports whether the Task of a refusal is the ID of a batch.
+func isAboutABatch(refused *task.Error) bool {
+	return refused.Code == task.CodeKeyConflict || refused.Code == task.CodeNothingToRetry
 }

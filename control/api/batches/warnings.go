@@ -47,14 +47,9 @@ func (h *Resource) retryWarning(old *state.Batch, body []byte) string {
 
 // inputWarning names the likely mistakes in a schedule that has just been stored, or returns "".
 func (h *Schedules) inputWarning(input *state.Batch) string {
-	warnings := append(crontab.Warnings(input.Timing.Cron), h.Batches.Batches.Warning(input))
+	warnings := []string{crontab.Warning(input.Timing.Cron), h.Batches.Batches.Warning(input)}
 	if input.Items == 0 {
 		warnings = append(warnings, "the input has no items, so every run will be empty")
-	}
-	spec, own := &input.Template.Spec, input.Pattern
-	words := slices.Concat(spec.Entrypoint, spec.Command, spec.Env, own.Args, own.Env)
-	if strings.Contains(strings.Join(words, " "), `\%`) {
-		warnings = append(warnings, `the backslash in \% stays, unlike in a crontab; write % alone, as in date +%F`)
 	}
 	return joinWarnings(warnings...)
 }

@@ -3506,6 +3506,7 @@ type Command struct {
 	//	*Command_NoteKeyUse
 	//	*Command_AdoptSchedule
 	//	*Command_UpdateBatch
+	//	*Command_PinImage
 	//	*Command_SetPools
 	//	*Command_RotateSigningKey
 	//	*Command_PutAccessRule
@@ -4237,6 +4238,15 @@ func (x *Command) GetUpdateBatch() *UpdateBatch {
 	return nil
 }
 
+func (x *Command) GetPinImage() *PinImage {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PinImage); ok {
+			return x.PinImage
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetPools() *SetPools {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetPools); ok {
@@ -4584,6 +4594,10 @@ type Command_UpdateBatch struct {
 	UpdateBatch *UpdateBatch `protobuf:"bytes,350,opt,name=update_batch,json=updateBatch,proto3,oneof"` // since log version 10
 }
 
+type Command_PinImage struct {
+	PinImage *PinImage `protobuf:"bytes,440,opt,name=pin_image,json=pinImage,proto3,oneof"` // since log version 11
+}
+
 type Command_SetPools struct {
 	SetPools *SetPools `protobuf:"bytes,360,opt,name=set_pools,json=setPools,proto3,oneof"` // since log version 10
 }
@@ -4749,6 +4763,8 @@ func (*Command_NoteKeyUse) isCommand_Kind() {}
 func (*Command_AdoptSchedule) isCommand_Kind() {}
 
 func (*Command_UpdateBatch) isCommand_Kind() {}
+
+func (*Command_PinImage) isCommand_Kind() {}
 
 func (*Command_SetPools) isCommand_Kind() {}
 
@@ -6499,11 +6515,13 @@ type Batch struct {
 	InputOf       string          `protobuf:"bytes,44,opt,name=input_of,json=inputOf,proto3" json:"input_of,omitempty"`
 	SharedFilesOf string          `protobuf:"bytes,45,opt,name=shared_files_of,json=sharedFilesOf,proto3" json:"shared_files_of,omitempty"`
 	// The following two fields exist since log version 10.
-	PatternArgs   []string `protobuf:"bytes,60,rep,name=pattern_args,json=patternArgs,proto3" json:"pattern_args,omitempty"`
-	PatternEnv    []string `protobuf:"bytes,61,rep,name=pattern_env,json=patternEnv,proto3" json:"pattern_env,omitempty"`
-	Paused        bool     `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"`                          // since log version 10
-	CatchUpAt     int64    `protobuf:"varint,50,opt,name=catch_up_at,json=catchUpAt,proto3" json:"catch_up_at,omitempty"` // since log version 10
-	MissedAt      int64    `protobuf:"varint,51,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"`      // since log version 10
+	PatternArgs   []string  `protobuf:"bytes,60,rep,name=pattern_args,json=patternArgs,proto3" json:"pattern_args,omitempty"`
+	PatternEnv    []string  `protobuf:"bytes,61,rep,name=pattern_env,json=patternEnv,proto3" json:"pattern_env,omitempty"`
+	Paused        bool      `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"`                          // since log version 10
+	CatchUpAt     int64     `protobuf:"varint,50,opt,name=catch_up_at,json=catchUpAt,proto3" json:"catch_up_at,omitempty"` // since log version 10
+	MissedAt      int64     `protobuf:"varint,51,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"`      // since log version 10
+	ImagePin      *ImagePin `protobuf:"bytes,80,opt,name=image_pin,json=imagePin,proto3" json:"image_pin,omitempty"`       // since log version 11
+	TimeZone      string    `protobuf:"bytes,81,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`       // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6755,6 +6773,124 @@ func (x *Batch) GetMissedAt() int64 {
 	return 0
 }
 
+func (x *Batch) GetImagePin() *ImagePin {
+	if x != nil {
+		return x.ImagePin
+	}
+	return nil
+}
+
+func (x *Batch) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+type ImagePin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	LocalId       string                 `protobuf:"bytes,2,opt,name=local_id,json=localId,proto3" json:"local_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagePin) Reset() {
+	*x = ImagePin{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagePin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagePin) ProtoMessage() {}
+
+func (x *ImagePin) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagePin.ProtoReflect.Descriptor instead.
+func (*ImagePin) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *ImagePin) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ImagePin) GetLocalId() string {
+	if x != nil {
+		return x.LocalId
+	}
+	return ""
+}
+
+type PinImage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	Pin           *ImagePin              `protobuf:"bytes,2,opt,name=pin,proto3" json:"pin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PinImage) Reset() {
+	*x = PinImage{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PinImage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PinImage) ProtoMessage() {}
+
+func (x *PinImage) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PinImage.ProtoReflect.Descriptor instead.
+func (*PinImage) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *PinImage) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *PinImage) GetPin() *ImagePin {
+	if x != nil {
+		return x.Pin
+	}
+	return nil
+}
+
 // Bundle is a stream in the object store that has the entries with the numbers from `first` on.
 type Bundle struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6768,7 +6904,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6780,7 +6916,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6793,7 +6929,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Bundle) GetName() string {
@@ -6838,7 +6974,7 @@ type MovedResults struct {
 
 func (x *MovedResults) Reset() {
 	*x = MovedResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6850,7 +6986,7 @@ func (x *MovedResults) String() string {
 func (*MovedResults) ProtoMessage() {}
 
 func (x *MovedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6863,7 +6999,7 @@ func (x *MovedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedResults.ProtoReflect.Descriptor instead.
 func (*MovedResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MovedResults) GetBundle() *Bundle {
@@ -6920,7 +7056,7 @@ type MoveResults struct {
 
 func (x *MoveResults) Reset() {
 	*x = MoveResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6932,7 +7068,7 @@ func (x *MoveResults) String() string {
 func (*MoveResults) ProtoMessage() {}
 
 func (x *MoveResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6945,7 +7081,7 @@ func (x *MoveResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResults.ProtoReflect.Descriptor instead.
 func (*MoveResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MoveResults) GetBatch() string {
@@ -6986,7 +7122,7 @@ type NoteItemFiles struct {
 
 func (x *NoteItemFiles) Reset() {
 	*x = NoteItemFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6998,7 +7134,7 @@ func (x *NoteItemFiles) String() string {
 func (*NoteItemFiles) ProtoMessage() {}
 
 func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7011,7 +7147,7 @@ func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteItemFiles.ProtoReflect.Descriptor instead.
 func (*NoteItemFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NoteItemFiles) GetBatch() string {
@@ -7038,7 +7174,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7186,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7199,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -7089,7 +7225,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7237,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7250,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -7142,7 +7278,7 @@ type BatchItem struct {
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7290,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7303,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -7249,7 +7385,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7261,7 +7397,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7274,7 +7410,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -7290,13 +7426,14 @@ type StoreBatch struct {
 	Begin         *Batch                 `protobuf:"bytes,2,opt,name=begin,proto3" json:"begin,omitempty"`
 	First         uint32                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
 	Pieces        []*BatchPiece          `protobuf:"bytes,4,rep,name=pieces,proto3" json:"pieces,omitempty"`
+	After         string                 `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"` // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7308,7 +7445,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7321,7 +7458,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -7352,6 +7489,13 @@ func (x *StoreBatch) GetPieces() []*BatchPiece {
 	return nil
 }
 
+func (x *StoreBatch) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
 type StartItems struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
@@ -7363,7 +7507,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7375,7 +7519,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7388,7 +7532,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -7425,7 +7569,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7437,7 +7581,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7450,7 +7594,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -7499,7 +7643,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7511,7 +7655,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7524,7 +7668,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -7561,7 +7705,7 @@ type UpdateBatch struct {
 
 func (x *UpdateBatch) Reset() {
 	*x = UpdateBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7573,7 +7717,7 @@ func (x *UpdateBatch) String() string {
 func (*UpdateBatch) ProtoMessage() {}
 
 func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7586,7 +7730,7 @@ func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBatch.ProtoReflect.Descriptor instead.
 func (*UpdateBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *UpdateBatch) GetBatch() string {
@@ -7626,7 +7770,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7638,7 +7782,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7651,7 +7795,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -7674,7 +7818,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7686,7 +7830,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7699,7 +7843,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -7727,7 +7871,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7739,7 +7883,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7752,7 +7896,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Waited) GetTask() string {
@@ -7779,7 +7923,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7791,7 +7935,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7804,7 +7948,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Found) GetCluster() string {
@@ -7825,7 +7969,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7837,7 +7981,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7850,7 +7994,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -7870,7 +8014,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7882,7 +8026,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7895,7 +8039,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -7923,7 +8067,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7935,7 +8079,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7948,7 +8092,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -7971,7 +8115,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7983,7 +8127,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7996,7 +8140,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -8047,7 +8191,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8059,7 +8203,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8072,7 +8216,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -8108,7 +8252,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8120,7 +8264,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8133,7 +8277,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -8161,7 +8305,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8173,7 +8317,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8186,7 +8330,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -8212,7 +8356,7 @@ type SetPools struct {
 
 func (x *SetPools) Reset() {
 	*x = SetPools{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8224,7 +8368,7 @@ func (x *SetPools) String() string {
 func (*SetPools) ProtoMessage() {}
 
 func (x *SetPools) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8237,7 +8381,7 @@ func (x *SetPools) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPools.ProtoReflect.Descriptor instead.
 func (*SetPools) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetPools) GetPools() []*Pool {
@@ -8278,7 +8422,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8290,7 +8434,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8303,7 +8447,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Pool) GetName() string {
@@ -8472,7 +8616,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8484,7 +8628,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8497,7 +8641,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -8533,7 +8677,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8545,7 +8689,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8558,7 +8702,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Setting) GetValue() string {
@@ -8594,7 +8738,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +8750,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +8763,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -8656,7 +8800,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8668,7 +8812,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8681,7 +8825,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -8732,7 +8876,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8744,7 +8888,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8757,7 +8901,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -8841,7 +8985,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8853,7 +8997,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8866,7 +9010,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -8895,7 +9039,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8907,7 +9051,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8920,7 +9064,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -8955,7 +9099,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8967,7 +9111,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8980,7 +9124,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -9011,7 +9155,7 @@ type RotateKey struct {
 
 func (x *RotateKey) Reset() {
 	*x = RotateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9023,7 +9167,7 @@ func (x *RotateKey) String() string {
 func (*RotateKey) ProtoMessage() {}
 
 func (x *RotateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9036,7 +9180,7 @@ func (x *RotateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKey.ProtoReflect.Descriptor instead.
 func (*RotateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RotateKey) GetId() string {
@@ -9083,7 +9227,7 @@ type ExpireKeys struct {
 
 func (x *ExpireKeys) Reset() {
 	*x = ExpireKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9095,7 +9239,7 @@ func (x *ExpireKeys) String() string {
 func (*ExpireKeys) ProtoMessage() {}
 
 func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9108,7 +9252,7 @@ func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeys.ProtoReflect.Descriptor instead.
 func (*ExpireKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 // NoteKeyUse records that API keys were used on the day of the command.
@@ -9121,7 +9265,7 @@ type NoteKeyUse struct {
 
 func (x *NoteKeyUse) Reset() {
 	*x = NoteKeyUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9133,7 +9277,7 @@ func (x *NoteKeyUse) String() string {
 func (*NoteKeyUse) ProtoMessage() {}
 
 func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9146,7 +9290,7 @@ func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteKeyUse.ProtoReflect.Descriptor instead.
 func (*NoteKeyUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NoteKeyUse) GetIds() []string {
@@ -9167,7 +9311,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9179,7 +9323,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9192,7 +9336,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -9223,7 +9367,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9235,7 +9379,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9248,7 +9392,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -9290,7 +9434,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9302,7 +9446,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9315,7 +9459,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -9340,7 +9484,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9352,7 +9496,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9365,7 +9509,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -9408,7 +9552,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9420,7 +9564,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9433,7 +9577,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -9463,7 +9607,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9475,7 +9619,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9488,7 +9632,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -9523,7 +9667,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9535,7 +9679,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9548,7 +9692,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *GossipKey) GetId() string {
@@ -9581,7 +9725,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9593,7 +9737,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9606,7 +9750,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -9669,7 +9813,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9681,7 +9825,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9694,7 +9838,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -9745,7 +9889,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9757,7 +9901,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9770,7 +9914,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *APIKey) GetId() string {
@@ -9956,7 +10100,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9968,7 +10112,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9981,7 +10125,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AccessRule) GetIssuer() string {
@@ -10040,7 +10184,7 @@ type PersonBlock struct {
 
 func (x *PersonBlock) Reset() {
 	*x = PersonBlock{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10052,7 +10196,7 @@ func (x *PersonBlock) String() string {
 func (*PersonBlock) ProtoMessage() {}
 
 func (x *PersonBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10065,7 +10209,7 @@ func (x *PersonBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersonBlock.ProtoReflect.Descriptor instead.
 func (*PersonBlock) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PersonBlock) GetPerson() string {
@@ -10127,7 +10271,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10139,7 +10283,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10152,7 +10296,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -10270,7 +10414,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10282,7 +10426,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10295,7 +10439,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Names) GetNames() []string {
@@ -10328,7 +10472,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10340,7 +10484,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10353,7 +10497,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -10452,7 +10596,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10464,7 +10608,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10477,7 +10621,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -10515,7 +10659,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10527,7 +10671,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10540,7 +10684,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -10618,7 +10762,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10630,7 +10774,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10643,7 +10787,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -11059,7 +11203,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11071,7 +11215,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11084,7 +11228,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -11127,7 +11271,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11139,7 +11283,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11152,7 +11296,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -11243,7 +11387,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11255,7 +11399,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11268,7 +11412,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -11337,7 +11481,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11349,7 +11493,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11362,7 +11506,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -11610,7 +11754,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11622,7 +11766,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11635,7 +11779,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -11697,7 +11841,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11709,7 +11853,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11722,7 +11866,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Schedule) GetInput() string {
@@ -11805,7 +11949,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11817,7 +11961,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11830,7 +11974,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -11909,7 +12053,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11921,7 +12065,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11934,7 +12078,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -11985,7 +12129,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11997,7 +12141,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12010,7 +12154,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -12065,7 +12209,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12077,7 +12221,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12090,7 +12234,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -12167,7 +12311,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12179,7 +12323,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12192,7 +12336,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -12229,7 +12373,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12241,7 +12385,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12254,7 +12398,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -12344,7 +12488,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12356,7 +12500,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12369,7 +12513,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -12398,7 +12542,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12410,7 +12554,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12423,7 +12567,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -12457,7 +12601,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12469,7 +12613,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12482,7 +12626,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -12502,7 +12646,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12514,7 +12658,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12527,7 +12671,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -12547,7 +12691,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12559,7 +12703,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12572,7 +12716,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -12601,7 +12745,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12613,7 +12757,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12626,7 +12770,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -12680,7 +12824,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12692,7 +12836,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12705,7 +12849,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Member) GetId() string {
@@ -12873,7 +13017,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12885,7 +13029,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12898,7 +13042,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -13024,7 +13168,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13036,7 +13180,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13049,7 +13193,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -13123,7 +13267,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13135,7 +13279,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13148,7 +13292,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -13232,7 +13376,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13244,7 +13388,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13257,7 +13401,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -13288,7 +13432,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13300,7 +13444,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13313,7 +13457,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -13361,7 +13505,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13373,7 +13517,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13386,7 +13530,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -13405,7 +13549,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13417,7 +13561,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13430,7 +13574,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -13484,7 +13628,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13496,7 +13640,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13509,7 +13653,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -13540,7 +13684,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13552,7 +13696,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13565,7 +13709,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -13815,7 +13959,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13827,7 +13971,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13840,7 +13984,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -13875,7 +14019,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13887,7 +14031,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13900,7 +14044,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Take) GetToken() *Token {
@@ -13970,7 +14114,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13982,7 +14126,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13995,7 +14139,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -14017,7 +14161,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14029,7 +14173,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14042,7 +14186,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -14081,7 +14225,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14093,7 +14237,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14106,7 +14250,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -14160,7 +14304,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14172,7 +14316,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14185,7 +14329,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -14201,7 +14345,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14213,7 +14357,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14226,7 +14370,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -14263,7 +14407,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14275,7 +14419,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14288,7 +14432,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -14333,6 +14477,8 @@ type Assignment struct {
 	Paced         bool                   `protobuf:"varint,9,opt,name=paced,proto3" json:"paced,omitempty"`                                                                                                                 // its batch has a rate, so the agent calls AwaitTurn before it starts the program
 	ImageKey      string                 `protobuf:"bytes,10,opt,name=image_key,json=imageKey,proto3" json:"image_key,omitempty"`                                                                                           // with which the agent fetches a stored image; see task.ImageKey
 	Headers       *Headers               `protobuf:"bytes,11,opt,name=headers,proto3" json:"headers,omitempty"`                                                                                                             // set if the spec has an authority
+	ProposeImage  bool                   `protobuf:"varint,12,opt,name=propose_image,json=proposeImage,proto3" json:"propose_image,omitempty"`                                                                              // its batch has no pin yet, so the agent calls ProposeImage once it has the image
+	ImagePin      *ImagePin              `protobuf:"bytes,13,opt,name=image_pin,json=imagePin,proto3" json:"image_pin,omitempty"`                                                                                           // the image that its batch runs
 	IdentityFiles map[string]string      `protobuf:"bytes,380,rep,name=identity_files,json=identityFiles,proto3" json:"identity_files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // see task.IdentityFiles
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -14340,7 +14486,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14352,7 +14498,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14365,7 +14511,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -14445,6 +14591,20 @@ func (x *Assignment) GetHeaders() *Headers {
 	return nil
 }
 
+func (x *Assignment) GetProposeImage() bool {
+	if x != nil {
+		return x.ProposeImage
+	}
+	return false
+}
+
+func (x *Assignment) GetImagePin() *ImagePin {
+	if x != nil {
+		return x.ImagePin
+	}
+	return nil
+}
+
 func (x *Assignment) GetIdentityFiles() map[string]string {
 	if x != nil {
 		return x.IdentityFiles
@@ -14461,7 +14621,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14473,7 +14633,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14486,7 +14646,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -14504,7 +14664,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14516,7 +14676,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14529,7 +14689,59 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+}
+
+type ImageProposal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Pin           *ImagePin              `protobuf:"bytes,2,opt,name=pin,proto3" json:"pin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageProposal) Reset() {
+	*x = ImageProposal{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageProposal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageProposal) ProtoMessage() {}
+
+func (x *ImageProposal) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageProposal.ProtoReflect.Descriptor instead.
+func (*ImageProposal) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *ImageProposal) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *ImageProposal) GetPin() *ImagePin {
+	if x != nil {
+		return x.Pin
+	}
+	return nil
 }
 
 // MoveRequest names a sandbox of an agent that leaves.
@@ -14544,7 +14756,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14556,7 +14768,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14569,7 +14781,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -14594,7 +14806,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14606,7 +14818,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14619,7 +14831,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -14635,7 +14847,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14647,7 +14859,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14660,7 +14872,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -14704,7 +14916,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14716,7 +14928,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14729,7 +14941,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -14771,7 +14983,7 @@ type IdentityFiles struct {
 
 func (x *IdentityFiles) Reset() {
 	*x = IdentityFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14783,7 +14995,7 @@ func (x *IdentityFiles) String() string {
 func (*IdentityFiles) ProtoMessage() {}
 
 func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14796,7 +15008,7 @@ func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityFiles.ProtoReflect.Descriptor instead.
 func (*IdentityFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *IdentityFiles) GetToken() *Token {
@@ -14827,7 +15039,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14839,7 +15051,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14852,7 +15064,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Identity) GetName() string {
@@ -14905,7 +15117,7 @@ type SigningKeys struct {
 
 func (x *SigningKeys) Reset() {
 	*x = SigningKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14917,7 +15129,7 @@ func (x *SigningKeys) String() string {
 func (*SigningKeys) ProtoMessage() {}
 
 func (x *SigningKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14930,7 +15142,7 @@ func (x *SigningKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKeys.ProtoReflect.Descriptor instead.
 func (*SigningKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SigningKeys) GetCurrent() string {
@@ -14986,7 +15198,7 @@ type RetiredKey struct {
 
 func (x *RetiredKey) Reset() {
 	*x = RetiredKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14998,7 +15210,7 @@ func (x *RetiredKey) String() string {
 func (*RetiredKey) ProtoMessage() {}
 
 func (x *RetiredKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15011,7 +15223,7 @@ func (x *RetiredKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetiredKey.ProtoReflect.Descriptor instead.
 func (*RetiredKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RetiredKey) GetSeed() string {
@@ -15040,7 +15252,7 @@ type RotateSigningKey struct {
 
 func (x *RotateSigningKey) Reset() {
 	*x = RotateSigningKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15052,7 +15264,7 @@ func (x *RotateSigningKey) String() string {
 func (*RotateSigningKey) ProtoMessage() {}
 
 func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15065,7 +15277,7 @@ func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSigningKey.ProtoReflect.Descriptor instead.
 func (*RotateSigningKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RotateSigningKey) GetBegin() string {
@@ -15102,7 +15314,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15114,7 +15326,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15127,7 +15339,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -15162,7 +15374,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15174,7 +15386,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15187,7 +15399,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Redirect) GetId() string {
@@ -15218,7 +15430,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15230,7 +15442,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15243,7 +15455,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -15281,7 +15493,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15293,7 +15505,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15306,7 +15518,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -15364,7 +15576,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15376,7 +15588,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15389,7 +15601,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -15439,7 +15651,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15451,7 +15663,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15464,7 +15676,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -15496,7 +15708,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15508,7 +15720,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15521,7 +15733,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 type FilesUnavailableAnswer struct {
@@ -15532,7 +15744,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15544,7 +15756,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15557,7 +15769,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -15572,7 +15784,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15584,7 +15796,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15597,7 +15809,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -15642,7 +15854,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15654,7 +15866,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15667,7 +15879,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -15753,7 +15965,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15765,7 +15977,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15778,7 +15990,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -15812,7 +16024,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15824,7 +16036,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15837,7 +16049,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -15866,7 +16078,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15878,7 +16090,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15891,7 +16103,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -15919,7 +16131,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15931,7 +16143,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15944,7 +16156,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -15963,7 +16175,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15975,7 +16187,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15988,7 +16200,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -16013,7 +16225,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16025,7 +16237,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16038,7 +16250,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -16100,7 +16312,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16112,7 +16324,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16125,7 +16337,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -16149,7 +16361,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16161,7 +16373,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16174,7 +16386,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -16231,7 +16443,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16243,7 +16455,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16256,7 +16468,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Refusal) GetCode() string {
@@ -16288,7 +16500,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16300,7 +16512,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16313,7 +16525,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 type ReadIndexAnswer struct {
@@ -16326,7 +16538,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16338,7 +16550,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16351,7 +16563,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -16378,7 +16590,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16390,7 +16602,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16403,7 +16615,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -16424,7 +16636,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16436,7 +16648,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16449,7 +16661,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -16483,7 +16695,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16495,7 +16707,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16508,7 +16720,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -16529,7 +16741,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16541,7 +16753,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16554,7 +16766,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -16591,7 +16803,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16603,7 +16815,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16616,7 +16828,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -16657,7 +16869,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16669,7 +16881,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16682,7 +16894,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -16746,7 +16958,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16758,7 +16970,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16771,7 +16983,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -16818,7 +17030,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16830,7 +17042,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16843,7 +17055,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -16884,7 +17096,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16896,7 +17108,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16909,7 +17121,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -16936,7 +17148,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16948,7 +17160,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16961,7 +17173,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 type UpgradeAnswer struct {
@@ -16974,7 +17186,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16986,7 +17198,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16999,7 +17211,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -17025,7 +17237,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17037,7 +17249,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17050,7 +17262,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 type GoAnswer struct {
@@ -17062,7 +17274,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17074,7 +17286,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17087,7 +17299,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -17108,7 +17320,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17120,7 +17332,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17133,7 +17345,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -17159,7 +17371,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17171,7 +17383,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17184,7 +17396,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -17209,7 +17421,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17221,7 +17433,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17234,7 +17446,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -17287,7 +17499,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17299,7 +17511,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17312,7 +17524,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -17324,7 +17536,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17336,7 +17548,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17349,7 +17561,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 type DownloadsAnswer struct {
@@ -17361,7 +17573,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17373,7 +17585,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17386,7 +17598,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -17408,7 +17620,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17420,7 +17632,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17433,7 +17645,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -17467,7 +17679,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17479,7 +17691,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17492,7 +17704,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -17511,7 +17723,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17523,7 +17735,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17536,7 +17748,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -17565,7 +17777,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17577,7 +17789,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17590,7 +17802,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -17668,7 +17880,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17680,7 +17892,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17693,7 +17905,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -17730,7 +17942,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17742,7 +17954,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17755,7 +17967,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -17797,7 +18009,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17809,7 +18021,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17822,7 +18034,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -17856,7 +18068,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17868,7 +18080,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17881,7 +18093,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -17901,7 +18113,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17913,7 +18125,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17926,7 +18138,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -17952,7 +18164,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17964,7 +18176,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17977,7 +18189,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -17994,7 +18206,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18006,7 +18218,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18019,7 +18231,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -18061,7 +18273,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18073,7 +18285,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18086,7 +18298,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -18109,7 +18321,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18121,7 +18333,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18134,7 +18346,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -18168,7 +18380,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18180,7 +18392,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18193,7 +18405,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -18211,7 +18423,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18223,7 +18435,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18236,7 +18448,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -18264,7 +18476,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18276,7 +18488,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18289,7 +18501,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *Blob) GetId() string {
@@ -18425,7 +18637,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18437,7 +18649,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18450,7 +18662,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *Backup) GetId() string {
@@ -18541,7 +18753,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18553,7 +18765,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18566,7 +18778,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -18605,7 +18817,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18617,7 +18829,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18630,7 +18842,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -18686,7 +18898,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18698,7 +18910,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18711,7 +18923,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -18744,7 +18956,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18756,7 +18968,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18769,7 +18981,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -18835,7 +19047,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18847,7 +19059,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18860,7 +19072,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -18920,7 +19132,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18932,7 +19144,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18945,7 +19157,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *Build) GetOwner() string {
@@ -19049,7 +19261,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19061,7 +19273,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19074,7 +19286,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -19104,7 +19316,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19116,7 +19328,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19129,7 +19341,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -19180,7 +19392,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19192,7 +19404,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19205,7 +19417,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -19256,7 +19468,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19268,7 +19480,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19281,7 +19493,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -19333,7 +19545,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19345,7 +19557,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19358,7 +19570,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -19408,7 +19620,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19420,7 +19632,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19433,7 +19645,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -19467,7 +19679,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19479,7 +19691,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19492,7 +19704,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -19512,7 +19724,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19524,7 +19736,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19537,7 +19749,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -19558,7 +19770,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19570,7 +19782,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19583,7 +19795,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -19623,7 +19835,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19635,7 +19847,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19648,7 +19860,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -19724,7 +19936,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19736,7 +19948,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19749,7 +19961,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -19775,7 +19987,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19787,7 +19999,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19800,7 +20012,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -19853,7 +20065,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19865,7 +20077,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19878,7 +20090,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *SavedBase) GetId() string {
@@ -19937,7 +20149,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19949,7 +20161,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19962,7 +20174,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -20010,7 +20222,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20022,7 +20234,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20035,7 +20247,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -20061,7 +20273,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20073,7 +20285,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20086,7 +20298,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -20112,7 +20324,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[256]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20124,7 +20336,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[256]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20137,7 +20349,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -20588,7 +20800,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xf9\"\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xab#\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -20685,6 +20897,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"noteKeyUse\x12?\n" +
 	"\x0eadopt_schedule\x18\xcd\x02 \x01(\v2\x15.ecs.v1.AdoptScheduleH\x00R\radoptSchedule\x129\n" +
 	"\fupdate_batch\x18\xde\x02 \x01(\v2\x13.ecs.v1.UpdateBatchH\x00R\vupdateBatch\x120\n" +
+	"\tpin_image\x18\xb8\x03 \x01(\v2\x10.ecs.v1.PinImageH\x00R\bpinImage\x120\n" +
 	"\tset_pools\x18\xe8\x02 \x01(\v2\x10.ecs.v1.SetPoolsH\x00R\bsetPools\x12I\n" +
 	"\x12rotate_signing_key\x18\xfc\x02 \x01(\v2\x18.ecs.v1.RotateSigningKeyH\x00R\x10rotateSigningKey\x129\n" +
 	"\x0fput_access_rule\x18\x90\x03 \x01(\v2\x0e.ecs.v1.APIKeyH\x00R\rputAccessRule\x123\n" +
@@ -20819,7 +21032,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xce\a\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x9a\b\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -20859,7 +21072,15 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"patternEnv\x12\x16\n" +
 	"\x06paused\x18F \x01(\bR\x06paused\x12\x1e\n" +
 	"\vcatch_up_at\x182 \x01(\x03R\tcatchUpAt\x12\x1b\n" +
-	"\tmissed_at\x183 \x01(\x03R\bmissedAt\"^\n" +
+	"\tmissed_at\x183 \x01(\x03R\bmissedAt\x12-\n" +
+	"\timage_pin\x18P \x01(\v2\x10.ecs.v1.ImagePinR\bimagePin\x12\x1b\n" +
+	"\ttime_zone\x18Q \x01(\tR\btimeZone\"=\n" +
+	"\bImagePin\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x19\n" +
+	"\blocal_id\x18\x02 \x01(\tR\alocalId\"D\n" +
+	"\bPinImage\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\"\n" +
+	"\x03pin\x18\x02 \x01(\v2\x10.ecs.v1.ImagePinR\x03pin\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
@@ -20907,13 +21128,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1f\n" +
 	"\tBatchEnds\x12\x12\n" +
-	"\x04ends\x18\x01 \x03(\x06R\x04ends\"\x83\x01\n" +
+	"\x04ends\x18\x01 \x03(\x06R\x04ends\"\x99\x01\n" +
 	"\n" +
 	"StoreBatch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\x05begin\x18\x02 \x01(\v2\r.ecs.v1.BatchR\x05begin\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\rR\x05first\x12*\n" +
-	"\x06pieces\x18\x04 \x03(\v2\x12.ecs.v1.BatchPieceR\x06pieces\"c\n" +
+	"\x06pieces\x18\x04 \x03(\v2\x12.ecs.v1.BatchPieceR\x06pieces\x12\x14\n" +
+	"\x05after\x18\x05 \x01(\tR\x05after\"c\n" +
 	"\n" +
 	"StartItems\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x14\n" +
@@ -21538,7 +21760,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\x12$\n" +
 	"\x06wishes\x18\x03 \x03(\v2\f.ecs.v1.WishR\x06wishes\x12#\n" +
-	"\rqueued_owners\x18\x04 \x03(\tR\fqueuedOwners\"\xf3\x03\n" +
+	"\rqueued_owners\x18\x04 \x03(\tR\fqueuedOwners\"\xc7\x04\n" +
 	"\n" +
 	"Assignment\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12 \n" +
@@ -21552,7 +21774,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05paced\x18\t \x01(\bR\x05paced\x12\x1b\n" +
 	"\timage_key\x18\n" +
 	" \x01(\tR\bimageKey\x12)\n" +
-	"\aheaders\x18\v \x01(\v2\x0f.ecs.v1.HeadersR\aheaders\x12M\n" +
+	"\aheaders\x18\v \x01(\v2\x0f.ecs.v1.HeadersR\aheaders\x12#\n" +
+	"\rpropose_image\x18\f \x01(\bR\fproposeImage\x12-\n" +
+	"\timage_pin\x18\r \x01(\v2\x10.ecs.v1.ImagePinR\bimagePin\x12M\n" +
 	"\x0eidentity_files\x18\xfc\x02 \x03(\v2%.ecs.v1.Assignment.IdentityFilesEntryR\ridentityFiles\x1a@\n" +
 	"\x12IdentityFilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -21560,7 +21784,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\vTurnRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\f\n" +
 	"\n" +
-	"TurnAnswer\"M\n" +
+	"TurnAnswer\"X\n" +
+	"\rImageProposal\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\"\n" +
+	"\x03pin\x18\x02 \x01(\v2\x10.ecs.v1.ImagePinR\x03pin\"M\n" +
 	"\vMoveRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x19\n" +
 	"\bgiven_up\x18\x02 \x01(\tR\agivenUp\"\f\n" +
@@ -21997,7 +22224,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 257)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 260)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -22056,206 +22283,209 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Forget)(nil),                 // 54: ecs.v1.Forget
 	(*Wish)(nil),                   // 55: ecs.v1.Wish
 	(*Batch)(nil),                  // 56: ecs.v1.Batch
-	(*Bundle)(nil),                 // 57: ecs.v1.Bundle
-	(*MovedResults)(nil),           // 58: ecs.v1.MovedResults
-	(*MoveResults)(nil),            // 59: ecs.v1.MoveResults
-	(*NoteItemFiles)(nil),          // 60: ecs.v1.NoteItemFiles
-	(*BatchPiece)(nil),             // 61: ecs.v1.BatchPiece
-	(*BatchItems)(nil),             // 62: ecs.v1.BatchItems
-	(*BatchItem)(nil),              // 63: ecs.v1.BatchItem
-	(*BatchEnds)(nil),              // 64: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),             // 65: ecs.v1.StoreBatch
-	(*StartItems)(nil),             // 66: ecs.v1.StartItems
-	(*StartedItem)(nil),            // 67: ecs.v1.StartedItem
-	(*StopBatch)(nil),              // 68: ecs.v1.StopBatch
-	(*UpdateBatch)(nil),            // 69: ecs.v1.UpdateBatch
-	(*ForgetBatches)(nil),          // 70: ecs.v1.ForgetBatches
-	(*Resume)(nil),                 // 71: ecs.v1.Resume
-	(*Waited)(nil),                 // 72: ecs.v1.Waited
-	(*Found)(nil),                  // 73: ecs.v1.Found
-	(*ForgetNodes)(nil),            // 74: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),               // 75: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),            // 76: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),            // 77: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),       // 78: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),        // 79: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),              // 80: ecs.v1.NoteStore
-	(*SetPools)(nil),               // 81: ecs.v1.SetPools
-	(*Pool)(nil),                   // 82: ecs.v1.Pool
-	(*ChangeSettings)(nil),         // 83: ecs.v1.ChangeSettings
-	(*Setting)(nil),                // 84: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),      // 85: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),          // 86: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),             // 87: ecs.v1.DailyUsage
-	(*PutKey)(nil),                 // 88: ecs.v1.PutKey
-	(*RevokeKey)(nil),              // 89: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),              // 90: ecs.v1.UpdateKey
-	(*RotateKey)(nil),              // 91: ecs.v1.RotateKey
-	(*ExpireKeys)(nil),             // 92: ecs.v1.ExpireKeys
-	(*NoteKeyUse)(nil),             // 93: ecs.v1.NoteKeyUse
-	(*PutToken)(nil),               // 94: ecs.v1.PutToken
-	(*SpendToken)(nil),             // 95: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),      // 96: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),        // 97: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),       // 98: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),       // 99: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),              // 100: ecs.v1.GossipKey
-	(*GossipKeys)(nil),             // 101: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),           // 102: ecs.v1.GossipHolder
-	(*APIKey)(nil),                 // 103: ecs.v1.APIKey
-	(*AccessRule)(nil),             // 104: ecs.v1.AccessRule
-	(*PersonBlock)(nil),            // 105: ecs.v1.PersonBlock
-	(*Ceilings)(nil),               // 106: ecs.v1.Ceilings
-	(*Names)(nil),                  // 107: ecs.v1.Names
-	(*JoinToken)(nil),              // 108: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 109: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 110: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 111: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 112: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 113: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 114: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 115: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 116: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 117: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 118: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 119: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 120: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 121: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 122: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 123: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 124: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 125: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 126: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 127: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 128: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 129: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 130: ecs.v1.Member
-	(*AgentMessage)(nil),           // 131: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 132: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 133: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 134: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 135: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 136: ecs.v1.HandOn
-	(*Taken)(nil),                  // 137: ecs.v1.Taken
-	(*Goodbye)(nil),                // 138: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 139: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 140: ecs.v1.Grant
-	(*Take)(nil),                   // 141: ecs.v1.Take
-	(*CallOff)(nil),                // 142: ecs.v1.CallOff
-	(*Held)(nil),                   // 143: ecs.v1.Held
-	(*HandedOn)(nil),               // 144: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 145: ecs.v1.Leave
-	(*Welcome)(nil),                // 146: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 147: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 148: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 149: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 150: ecs.v1.TurnAnswer
-	(*MoveRequest)(nil),            // 151: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 152: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 153: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 154: ecs.v1.HostList
-	(*IdentityFiles)(nil),          // 155: ecs.v1.IdentityFiles
-	(*Identity)(nil),               // 156: ecs.v1.Identity
-	(*SigningKeys)(nil),            // 157: ecs.v1.SigningKeys
-	(*RetiredKey)(nil),             // 158: ecs.v1.RetiredKey
-	(*RotateSigningKey)(nil),       // 159: ecs.v1.RotateSigningKey
-	(*StatusAnswer)(nil),           // 160: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 161: ecs.v1.Redirect
-	(*Refused)(nil),                // 162: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 163: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 164: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 165: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 166: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 167: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 168: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 169: ecs.v1.AttachInput
-	(*InputData)(nil),              // 170: ecs.v1.InputData
-	(*WindowSize)(nil),             // 171: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 172: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 173: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 174: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 175: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 176: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 177: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 178: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 179: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 180: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 181: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 182: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 183: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 184: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 185: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 186: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 187: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 188: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 189: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 190: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 191: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 192: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 193: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 194: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 195: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 196: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 197: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 198: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 199: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 200: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 201: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 202: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 203: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 204: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 205: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 206: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 207: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 208: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 209: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 210: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 211: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 212: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 213: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 214: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 215: ecs.v1.Blob
-	(*Backup)(nil),                 // 216: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 217: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 218: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 219: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 220: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 221: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 222: ecs.v1.Build
-	(*BuildLine)(nil),              // 223: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 224: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 225: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 226: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 227: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 228: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 229: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 230: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 231: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 232: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 233: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 234: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 235: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 236: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 237: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 238: ecs.v1.NetworkAnswer
-	nil,                            // 239: ecs.v1.Spec.LabelsEntry
-	nil,                            // 240: ecs.v1.Headers.ByHostEntry
-	nil,                            // 241: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 242: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 243: ecs.v1.Node.AttributesEntry
-	nil,                            // 244: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 245: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 246: ecs.v1.Pool.AttributesEntry
-	nil,                            // 247: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 248: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 249: ecs.v1.AccessRule.ClaimsEntry
-	nil,                            // 250: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 251: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 252: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 253: ecs.v1.TriesAnswer.TriesEntry
-	nil,                            // 254: ecs.v1.Assignment.IdentityFilesEntry
-	nil,                            // 255: ecs.v1.IdentityFiles.FilesEntry
-	(*ImageManifest_Layer)(nil),    // 256: ecs.v1.ImageManifest.Layer
+	(*ImagePin)(nil),               // 57: ecs.v1.ImagePin
+	(*PinImage)(nil),               // 58: ecs.v1.PinImage
+	(*Bundle)(nil),                 // 59: ecs.v1.Bundle
+	(*MovedResults)(nil),           // 60: ecs.v1.MovedResults
+	(*MoveResults)(nil),            // 61: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),          // 62: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),             // 63: ecs.v1.BatchPiece
+	(*BatchItems)(nil),             // 64: ecs.v1.BatchItems
+	(*BatchItem)(nil),              // 65: ecs.v1.BatchItem
+	(*BatchEnds)(nil),              // 66: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),             // 67: ecs.v1.StoreBatch
+	(*StartItems)(nil),             // 68: ecs.v1.StartItems
+	(*StartedItem)(nil),            // 69: ecs.v1.StartedItem
+	(*StopBatch)(nil),              // 70: ecs.v1.StopBatch
+	(*UpdateBatch)(nil),            // 71: ecs.v1.UpdateBatch
+	(*ForgetBatches)(nil),          // 72: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 73: ecs.v1.Resume
+	(*Waited)(nil),                 // 74: ecs.v1.Waited
+	(*Found)(nil),                  // 75: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 76: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 77: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 78: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 79: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 80: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 81: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 82: ecs.v1.NoteStore
+	(*SetPools)(nil),               // 83: ecs.v1.SetPools
+	(*Pool)(nil),                   // 84: ecs.v1.Pool
+	(*ChangeSettings)(nil),         // 85: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 86: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 87: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 88: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 89: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 90: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 91: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 92: ecs.v1.UpdateKey
+	(*RotateKey)(nil),              // 93: ecs.v1.RotateKey
+	(*ExpireKeys)(nil),             // 94: ecs.v1.ExpireKeys
+	(*NoteKeyUse)(nil),             // 95: ecs.v1.NoteKeyUse
+	(*PutToken)(nil),               // 96: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 97: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 98: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 99: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 100: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 101: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 102: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 103: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 104: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 105: ecs.v1.APIKey
+	(*AccessRule)(nil),             // 106: ecs.v1.AccessRule
+	(*PersonBlock)(nil),            // 107: ecs.v1.PersonBlock
+	(*Ceilings)(nil),               // 108: ecs.v1.Ceilings
+	(*Names)(nil),                  // 109: ecs.v1.Names
+	(*JoinToken)(nil),              // 110: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 111: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 112: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 113: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 114: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 115: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 116: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 117: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 118: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 119: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 120: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 121: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 122: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 123: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 124: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 125: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 126: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 127: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 128: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 129: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 130: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 131: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 132: ecs.v1.Member
+	(*AgentMessage)(nil),           // 133: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 134: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 135: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 136: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 137: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 138: ecs.v1.HandOn
+	(*Taken)(nil),                  // 139: ecs.v1.Taken
+	(*Goodbye)(nil),                // 140: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 141: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 142: ecs.v1.Grant
+	(*Take)(nil),                   // 143: ecs.v1.Take
+	(*CallOff)(nil),                // 144: ecs.v1.CallOff
+	(*Held)(nil),                   // 145: ecs.v1.Held
+	(*HandedOn)(nil),               // 146: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 147: ecs.v1.Leave
+	(*Welcome)(nil),                // 148: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 149: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 150: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 151: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 152: ecs.v1.TurnAnswer
+	(*ImageProposal)(nil),          // 153: ecs.v1.ImageProposal
+	(*MoveRequest)(nil),            // 154: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 155: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 156: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 157: ecs.v1.HostList
+	(*IdentityFiles)(nil),          // 158: ecs.v1.IdentityFiles
+	(*Identity)(nil),               // 159: ecs.v1.Identity
+	(*SigningKeys)(nil),            // 160: ecs.v1.SigningKeys
+	(*RetiredKey)(nil),             // 161: ecs.v1.RetiredKey
+	(*RotateSigningKey)(nil),       // 162: ecs.v1.RotateSigningKey
+	(*StatusAnswer)(nil),           // 163: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 164: ecs.v1.Redirect
+	(*Refused)(nil),                // 165: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 166: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 167: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 168: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 169: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 170: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 171: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 172: ecs.v1.AttachInput
+	(*InputData)(nil),              // 173: ecs.v1.InputData
+	(*WindowSize)(nil),             // 174: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 175: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 176: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 177: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 178: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 179: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 180: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 181: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 182: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 183: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 184: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 185: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 186: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 187: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 188: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 189: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 190: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 191: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 192: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 193: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 194: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 195: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 196: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 197: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 198: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 199: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 200: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 201: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 202: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 203: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 204: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 205: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 206: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 207: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 208: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 209: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 210: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 211: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 212: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 213: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 214: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 215: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 216: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 217: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 218: ecs.v1.Blob
+	(*Backup)(nil),                 // 219: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 220: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 221: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 222: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 223: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 224: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 225: ecs.v1.Build
+	(*BuildLine)(nil),              // 226: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 227: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 228: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 229: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 230: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 231: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 232: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 233: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 234: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 235: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 236: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 237: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 238: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 239: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 240: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 241: ecs.v1.NetworkAnswer
+	nil,                            // 242: ecs.v1.Spec.LabelsEntry
+	nil,                            // 243: ecs.v1.Headers.ByHostEntry
+	nil,                            // 244: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 245: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 246: ecs.v1.Node.AttributesEntry
+	nil,                            // 247: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 248: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 249: ecs.v1.Pool.AttributesEntry
+	nil,                            // 250: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 251: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 252: ecs.v1.AccessRule.ClaimsEntry
+	nil,                            // 253: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 254: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 255: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 256: ecs.v1.TriesAnswer.TriesEntry
+	nil,                            // 257: ecs.v1.Assignment.IdentityFilesEntry
+	nil,                            // 258: ecs.v1.IdentityFiles.FilesEntry
+	(*ImageManifest_Layer)(nil),    // 259: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -22266,18 +22496,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	239, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	242, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	15,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	14,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	171, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	174, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	13,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	6,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	7,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	156, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
+	159, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
 	5,   // 16: ecs.v1.Spec.datasets:type_name -> ecs.v1.DatasetMount
-	240, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	241, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	242, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	243, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	244, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	245, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	10,  // 20: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	18,  // 21: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
 	24,  // 22: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
@@ -22288,7 +22518,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	21,  // 27: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	20,  // 28: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	23,  // 29: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	243, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	246, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	27,  // 31: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	29,  // 32: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	31,  // 33: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -22303,39 +22533,39 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	53,  // 42: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
 	54,  // 43: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
 	55,  // 44: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	71,  // 45: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	73,  // 46: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	74,  // 47: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	88,  // 48: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	89,  // 49: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	94,  // 50: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	95,  // 51: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	96,  // 52: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	76,  // 53: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	97,  // 54: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	98,  // 55: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	99,  // 56: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	126, // 57: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	73,  // 45: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	75,  // 46: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	76,  // 47: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	90,  // 48: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	91,  // 49: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	96,  // 50: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	97,  // 51: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	98,  // 52: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	78,  // 53: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	99,  // 54: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	100, // 55: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	101, // 56: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	128, // 57: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	30,  // 58: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	90,  // 59: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	65,  // 60: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	66,  // 61: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	68,  // 62: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	70,  // 63: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	92,  // 59: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	67,  // 60: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	68,  // 61: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	70,  // 62: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	72,  // 63: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
 	41,  // 64: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	78,  // 65: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	79,  // 66: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	80,  // 67: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	83,  // 68: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	85,  // 69: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	59,  // 70: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
-	60,  // 71: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	215, // 72: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	215, // 73: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	219, // 74: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	220, // 75: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	220, // 76: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	227, // 77: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	80,  // 65: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	81,  // 66: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	82,  // 67: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	85,  // 68: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	87,  // 69: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	61,  // 70: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	62,  // 71: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	218, // 72: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	218, // 73: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	222, // 74: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	223, // 75: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	223, // 76: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	230, // 77: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	43,  // 78: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	44,  // 79: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	45,  // 80: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -22344,228 +22574,234 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	49,  // 83: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	39,  // 84: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	40,  // 85: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	222, // 86: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	224, // 87: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	225, // 88: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	226, // 89: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	225, // 86: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	227, // 87: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	228, // 88: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	229, // 89: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	42,  // 90: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	216, // 91: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	216, // 92: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	217, // 93: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	219, // 91: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	219, // 92: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	220, // 93: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	11,  // 94: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	119, // 95: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	121, // 96: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	121, // 95: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	123, // 96: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
 	47,  // 97: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
 	48,  // 98: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	91,  // 99: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	92,  // 100: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	93,  // 101: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	120, // 102: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
-	69,  // 103: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
-	81,  // 104: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
-	159, // 105: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
-	103, // 106: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
-	105, // 107: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
-	0,   // 108: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	26,  // 109: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	33,  // 110: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	35,  // 111: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	33,  // 112: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	33,  // 113: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	19,  // 114: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	25,  // 115: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	33,  // 116: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	33,  // 117: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	7,   // 118: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	33,  // 119: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	33,  // 120: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	33,  // 121: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	33,  // 122: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	26,  // 123: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 124: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	16,  // 125: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 126: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	116, // 127: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	57,  // 128: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	57,  // 129: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	57,  // 130: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	63,  // 131: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	244, // 132: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	56,  // 133: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	61,  // 134: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	67,  // 135: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	72,  // 136: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	75,  // 137: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	77,  // 138: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	245, // 139: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	12,  // 140: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	82,  // 141: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
-	246, // 142: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
-	247, // 143: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	86,  // 144: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	248, // 145: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	103, // 146: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	103, // 147: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	108, // 148: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	110, // 149: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	100, // 150: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	100, // 151: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	100, // 152: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	106, // 153: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	104, // 154: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
-	249, // 155: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
-	107, // 156: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	107, // 157: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	107, // 158: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	107, // 159: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	107, // 160: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
-	109, // 161: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	115, // 162: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	26,  // 163: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 164: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	55,  // 165: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	103, // 166: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	108, // 167: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	110, // 168: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	123, // 169: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	101, // 170: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	102, // 171: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	56,  // 172: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	61,  // 173: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	64,  // 174: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	87,  // 175: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	58,  // 176: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	57,  // 177: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	215, // 178: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	220, // 179: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	227, // 180: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	222, // 181: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	216, // 182: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	218, // 183: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	10,  // 184: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	117, // 185: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	112, // 186: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	105, // 187: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
-	113, // 188: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	114, // 189: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	80,  // 190: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	250, // 191: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	251, // 192: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	252, // 193: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	82,  // 194: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
-	157, // 195: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
-	118, // 196: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	125, // 197: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	118, // 198: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 199: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	124, // 200: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	125, // 201: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	118, // 202: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	124, // 203: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	253, // 204: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	178, // 205: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	132, // 206: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	133, // 207: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	135, // 208: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	138, // 209: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	136, // 210: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	137, // 211: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	26,  // 212: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	33,  // 213: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	33,  // 214: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	154, // 215: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	134, // 216: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	33,  // 217: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	19,  // 218: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	25,  // 219: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	33,  // 220: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	146, // 221: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	147, // 222: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	148, // 223: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	153, // 224: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	160, // 225: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	161, // 226: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	162, // 227: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	145, // 228: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	140, // 229: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	141, // 230: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	144, // 231: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	142, // 232: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	154, // 233: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	155, // 234: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
-	33,  // 235: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	33,  // 236: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	143, // 237: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	143, // 238: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	143, // 239: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	33,  // 240: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	33,  // 241: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	55,  // 242: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	33,  // 243: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 244: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	16,  // 245: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	8,   // 246: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	254, // 247: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
-	33,  // 248: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	33,  // 249: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	33,  // 250: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	33,  // 251: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	8,   // 252: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	33,  // 253: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
-	255, // 254: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
-	158, // 255: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
-	33,  // 256: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	33,  // 257: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	33,  // 258: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	33,  // 259: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	33,  // 260: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	170, // 261: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	171, // 262: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	29,  // 263: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	175, // 264: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 265: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	26,  // 266: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	178, // 267: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	29,  // 268: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 269: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	26,  // 270: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	178, // 271: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 272: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 273: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	185, // 274: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	178, // 275: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 276: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 277: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 278: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	178, // 279: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	200, // 280: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	33,  // 281: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	33,  // 282: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	203, // 283: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	33,  // 284: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	204, // 285: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	178, // 286: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	110, // 287: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	178, // 288: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	33,  // 289: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	221, // 290: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	221, // 291: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	223, // 292: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	223, // 293: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	256, // 294: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	33,  // 295: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	235, // 296: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	33,  // 297: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	20,  // 298: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	9,   // 299: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	84,  // 300: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	86,  // 301: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	129, // 302: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	303, // [303:303] is the sub-list for method output_type
-	303, // [303:303] is the sub-list for method input_type
-	303, // [303:303] is the sub-list for extension type_name
-	303, // [303:303] is the sub-list for extension extendee
-	0,   // [0:303] is the sub-list for field type_name
+	93,  // 99: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	94,  // 100: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	95,  // 101: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	122, // 102: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	71,  // 103: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
+	58,  // 104: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
+	83,  // 105: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
+	162, // 106: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
+	105, // 107: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
+	107, // 108: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
+	0,   // 109: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	26,  // 110: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	33,  // 111: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	35,  // 112: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	33,  // 113: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	33,  // 114: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	19,  // 115: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	25,  // 116: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	33,  // 117: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	33,  // 118: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	7,   // 119: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	33,  // 120: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	33,  // 121: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	33,  // 122: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	33,  // 123: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	26,  // 124: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 125: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	16,  // 126: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 127: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	118, // 128: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	57,  // 129: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
+	57,  // 130: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
+	59,  // 131: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	59,  // 132: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	59,  // 133: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	65,  // 134: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	247, // 135: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	56,  // 136: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	63,  // 137: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	69,  // 138: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	74,  // 139: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	77,  // 140: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	79,  // 141: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	248, // 142: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	12,  // 143: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	84,  // 144: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
+	249, // 145: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
+	250, // 146: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	88,  // 147: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	251, // 148: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	105, // 149: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	105, // 150: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	110, // 151: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	112, // 152: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	102, // 153: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	102, // 154: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	102, // 155: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	108, // 156: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	106, // 157: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
+	252, // 158: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
+	109, // 159: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	109, // 160: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	109, // 161: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	109, // 162: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	109, // 163: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
+	111, // 164: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	117, // 165: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	26,  // 166: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 167: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	55,  // 168: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	105, // 169: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	110, // 170: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	112, // 171: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	125, // 172: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	103, // 173: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	104, // 174: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	56,  // 175: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	63,  // 176: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	66,  // 177: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	89,  // 178: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	60,  // 179: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	59,  // 180: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	218, // 181: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	223, // 182: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	230, // 183: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	225, // 184: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	219, // 185: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	221, // 186: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	10,  // 187: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	119, // 188: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	114, // 189: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	107, // 190: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
+	115, // 191: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	116, // 192: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	82,  // 193: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	253, // 194: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	254, // 195: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	255, // 196: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	84,  // 197: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
+	160, // 198: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
+	120, // 199: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	127, // 200: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	120, // 201: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 202: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	126, // 203: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	127, // 204: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	120, // 205: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	126, // 206: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	256, // 207: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	181, // 208: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	134, // 209: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	135, // 210: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	137, // 211: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	140, // 212: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	138, // 213: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	139, // 214: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	26,  // 215: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	33,  // 216: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	33,  // 217: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	157, // 218: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	136, // 219: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	33,  // 220: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	19,  // 221: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	25,  // 222: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	33,  // 223: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	148, // 224: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	149, // 225: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	150, // 226: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	156, // 227: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	163, // 228: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	164, // 229: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	165, // 230: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	147, // 231: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	142, // 232: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	143, // 233: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	146, // 234: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	144, // 235: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	157, // 236: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	158, // 237: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
+	33,  // 238: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	33,  // 239: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	145, // 240: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	145, // 241: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	145, // 242: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	33,  // 243: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	33,  // 244: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	55,  // 245: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	33,  // 246: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 247: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	16,  // 248: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	8,   // 249: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	57,  // 250: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
+	257, // 251: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
+	33,  // 252: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	33,  // 253: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
+	57,  // 254: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
+	33,  // 255: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	33,  // 256: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	33,  // 257: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	8,   // 258: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	33,  // 259: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
+	258, // 260: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
+	161, // 261: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
+	33,  // 262: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	33,  // 263: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	33,  // 264: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	33,  // 265: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	33,  // 266: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	173, // 267: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	174, // 268: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	29,  // 269: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	178, // 270: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 271: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	26,  // 272: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	181, // 273: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	29,  // 274: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 275: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	26,  // 276: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	181, // 277: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	181, // 278: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	181, // 279: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	188, // 280: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	181, // 281: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	181, // 282: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	181, // 283: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	181, // 284: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	181, // 285: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	203, // 286: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	33,  // 287: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	33,  // 288: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	206, // 289: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	33,  // 290: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	207, // 291: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	181, // 292: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 293: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	181, // 294: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	33,  // 295: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	224, // 296: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	224, // 297: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	226, // 298: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	226, // 299: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	259, // 300: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	33,  // 301: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	238, // 302: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	33,  // 303: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	20,  // 304: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	9,   // 305: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	86,  // 306: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	88,  // 307: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	131, // 308: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	309, // [309:309] is the sub-list for method output_type
+	309, // [309:309] is the sub-list for method input_type
+	309, // [309:309] is the sub-list for extension type_name
+	309, // [309:309] is the sub-list for extension extendee
+	0,   // [0:309] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -22650,14 +22886,15 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_NoteKeyUse)(nil),
 		(*Command_AdoptSchedule)(nil),
 		(*Command_UpdateBatch)(nil),
+		(*Command_PinImage)(nil),
 		(*Command_SetPools)(nil),
 		(*Command_RotateSigningKey)(nil),
 		(*Command_PutAccessRule)(nil),
 		(*Command_SetBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[69].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[106].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[111].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[71].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[108].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[113].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -22685,8 +22922,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_PersonBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[123].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[131].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[125].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[133].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -22694,8 +22931,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[132].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[139].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[134].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[141].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -22711,8 +22948,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_Hosts)(nil),
 		(*ControlMessage_Identity)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[162].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[169].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[165].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[172].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -22723,7 +22960,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   257,
+			NumMessages:   260,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -64,6 +64,11 @@ class BatchStatus:
         return bool(self.record.get("halted"))
 
     @property
+    def image_digest(self) -> str | None:
+        """The digest of the one image that all items run, or None until an item has looked up the tag."""
+        return self.record.get("image_digest")
+
+    @property
     def paused(self) -> bool:
         """Whether the batch starts no items until `Batch.resume` is called. Its `state` does not show this."""
         return bool(self.record.get("paused"))
@@ -246,9 +251,9 @@ class Batch:
         `failed_only` leaves out the successful items whose result was deleted. Options that you omit keep their values
         from this batch.
 
-        Raises Conflict with the code "nothing_to_retry" if this batch has not finished or has no item to retry. With
-        `if_needed=True`, or if the batch was found by its name, it is no error that all items have succeeded. The call
-        then submits nothing, and returns the finished batch or its last retry.
+        Raises Conflict with the code "nothing_to_retry" if this batch or a retry of it has not finished, or if no item
+        is left. With `if_needed=True`, or if the batch was found by its name, it is no error that all items have
+        succeeded. The call then submits nothing, and returns the finished batch or its last retry.
 
         Each item keeps its `index` in the new results. A retry does not replace files that `map` has saved. To save
         each item's final files, loop over `results(retries=True, download=...)` of the first batch.
@@ -264,6 +269,7 @@ class Batch:
             record = self._transport.submit(Request("POST", last._path + "/retry", {}, headers, body, STORE_WITHIN))
         except Conflict as error:
             if error.code == "nothing_to_retry" and (if_needed or self._name):
+                last = Batch(self._transport, error.batch or last.id)  # another retry may have continued the batch
                 if (status := last.status()).state == "finished" and status.succeeded == status.items:
                     return last
             raise

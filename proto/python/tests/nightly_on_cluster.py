@@ -28,6 +28,9 @@ class Names(Case):
         got = [(result.line, result.row[2], result.text) for result in batch.results()]
         self.assertEqual(got, [(2, "kept", "x\r\n1"), (5, "", "y2"), (6, "", "z3")])
         self.assertEqual((batch.retry().id, self.client.batch(last).retry(if_needed=True).id), (last, last))
+        self.assertEqual(self.client.batch(batch.id).retry(if_needed=True).id, last)
+        self.assertRaises(ecs.Conflict, self.client.batch(batch.id).retry)
+        self.assertRegex(batch.status().image_digest or "", "^sha256:")
 
         self.assertEqual(run("a,n,note\n") + list(self.client.batch("prices").results()), [])
         self.assertEqual(self.client.batch("prices").retry().wait().record["columns"], ["a", "n", "note"])
@@ -67,7 +70,7 @@ class Schedules(Case):
             self.assertEqual([os.path.basename(name) for name in files.getnames()], ["all", "own"])
 
         with self.assertLogs("ecs") as logs, self.assertWarnsRegex(UserWarning, "sun#1"):
-            self.client.set_schedule("0 3 29 2 */7", IMAGE, ["echo", "{a}", "-"], [{"a": "1"}], name="leap")
+            self.client.set_schedule("0 3 29 2 sun", IMAGE, ["echo", "{a}", "-"], [{"a": "1"}], name="leap")
         self.assertIn("cat /all /own", logs.output[0])
         self.assertEqual(schedule.status().command, ["echo", "{a}", "-"])
         self.assertEqual([item["args"] for item in schedule.items()], [["1", "-"]])

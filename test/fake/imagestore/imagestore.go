@@ -75,6 +75,18 @@ func (s *Store) Inspect(_ context.Context, name string) (runtime.NodeImage, erro
 	return runtime.NodeImage{}, runtime.ErrNoImage
 }
 
+// InspectID implements runtime.ImageStore.
+func (s *Store) InspectID(_ context.Context, id string) (runtime.NodeImage, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, image := range s.images {
+		if image.ID == id {
+			return image, nil
+		}
+	}
+	return runtime.NodeImage{}, runtime.ErrNoImage
+}
+
 // Load implements runtime.ImageStore. It does not read a layer if the store already has that layer on top of the same
 // lower layers. Docker Engine does the same (image/tarexport/load.go of moby).
 func (s *Store) Load(_ context.Context, archive io.Reader) error {

@@ -29,10 +29,11 @@ var File_ecs_v1_rpc_rpc_proto protoreflect.FileDescriptor
 const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x14ecs/v1/rpc/rpc.proto\x12\n" +
-	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2}\n" +
+	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2\xb6\x01\n" +
 	"\bSessions\x12;\n" +
 	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x01\x124\n" +
-	"\tAwaitTurn\x12\x13.ecs.v1.TurnRequest\x1a\x12.ecs.v1.TurnAnswer28\n" +
+	"\tAwaitTurn\x12\x13.ecs.v1.TurnRequest\x1a\x12.ecs.v1.TurnAnswer\x127\n" +
+	"\fProposeImage\x12\x15.ecs.v1.ImageProposal\x1a\x10.ecs.v1.ImagePin28\n" +
 	"\x05Moves\x12/\n" +
 	"\x04Move\x12\x13.ecs.v1.MoveRequest\x1a\x12.ecs.v1.MoveAnswer2\xd9\x04\n" +
 	"\x05Peers\x128\n" +
@@ -86,144 +87,148 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.AgentMessage)(nil),           // 0: ecs.v1.AgentMessage
 	(*v1.TurnRequest)(nil),            // 1: ecs.v1.TurnRequest
-	(*v1.MoveRequest)(nil),            // 2: ecs.v1.MoveRequest
-	(*v1.ForwardRequest)(nil),         // 3: ecs.v1.ForwardRequest
-	(*v1.ReadIndexRequest)(nil),       // 4: ecs.v1.ReadIndexRequest
-	(*v1.ExplainRequest)(nil),         // 5: ecs.v1.ExplainRequest
-	(*v1.ImagesRequest)(nil),          // 6: ecs.v1.ImagesRequest
-	(*v1.TriesRequest)(nil),           // 7: ecs.v1.TriesRequest
-	(*v1.JoinRequest)(nil),            // 8: ecs.v1.JoinRequest
-	(*v1.LeaveRequest)(nil),           // 9: ecs.v1.LeaveRequest
-	(*v1.UpgradeRequest)(nil),         // 10: ecs.v1.UpgradeRequest
-	(*v1.GoRequest)(nil),              // 11: ecs.v1.GoRequest
-	(*v1.HashRequest)(nil),            // 12: ecs.v1.HashRequest
-	(*v1.Comparison)(nil),             // 13: ecs.v1.Comparison
-	(*v1.OutputRequest)(nil),          // 14: ecs.v1.OutputRequest
-	(*v1.DiscardRequest)(nil),         // 15: ecs.v1.DiscardRequest
-	(*v1.AttachInput)(nil),            // 16: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),             // 17: ecs.v1.FilesPiece
-	(*v1.Token)(nil),                  // 18: ecs.v1.Token
-	(*v1.TunnelPiece)(nil),            // 19: ecs.v1.TunnelPiece
-	(*v1.LogRequest)(nil),             // 20: ecs.v1.LogRequest
-	(*v1.ContainersRequest)(nil),      // 21: ecs.v1.ContainersRequest
-	(*v1.DownloadsRequest)(nil),       // 22: ecs.v1.DownloadsRequest
-	(*v1.NetworkRequest)(nil),         // 23: ecs.v1.NetworkRequest
-	(*v1.RenewRequest)(nil),           // 24: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),           // 25: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),             // 26: ecs.v1.GossipHeld
-	(*v1.BlobRequest)(nil),            // 27: ecs.v1.BlobRequest
-	(*v1.BlobIDs)(nil),                // 28: ecs.v1.BlobIDs
-	(*v1.SaveRequest)(nil),            // 29: ecs.v1.SaveRequest
-	(*v1.ControlMessage)(nil),         // 30: ecs.v1.ControlMessage
-	(*v1.TurnAnswer)(nil),             // 31: ecs.v1.TurnAnswer
-	(*v1.MoveAnswer)(nil),             // 32: ecs.v1.MoveAnswer
-	(*v1.ForwardAnswer)(nil),          // 33: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),        // 34: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),          // 35: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),           // 36: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),            // 37: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),             // 38: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),            // 39: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),          // 40: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),               // 41: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),             // 42: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),         // 43: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),            // 44: ecs.v1.OutputChunk
-	(*v1.DiscardAnswer)(nil),          // 45: ecs.v1.DiscardAnswer
-	(*v1.AttachAck)(nil),              // 46: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),            // 47: ecs.v1.FilesStored
-	(*v1.FilesUnavailableAnswer)(nil), // 48: ecs.v1.FilesUnavailableAnswer
-	(*v1.LogAnswer)(nil),              // 49: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),       // 50: ecs.v1.ContainersAnswer
-	(*v1.DownloadsAnswer)(nil),        // 51: ecs.v1.DownloadsAnswer
-	(*v1.NetworkAnswer)(nil),          // 52: ecs.v1.NetworkAnswer
-	(*v1.RenewAnswer)(nil),            // 53: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil),    // 54: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),             // 55: ecs.v1.GossipRing
-	(*v1.ImageManifest)(nil),          // 56: ecs.v1.ImageManifest
-	(*v1.BlobPiece)(nil),              // 57: ecs.v1.BlobPiece
-	(*v1.SavedPiece)(nil),             // 58: ecs.v1.SavedPiece
-	(*v1.UnusedAnswer)(nil),           // 59: ecs.v1.UnusedAnswer
-	(*v1.SavedBase)(nil),              // 60: ecs.v1.SavedBase
-	(*v1.LayerPiece)(nil),             // 61: ecs.v1.LayerPiece
+	(*v1.ImageProposal)(nil),          // 2: ecs.v1.ImageProposal
+	(*v1.MoveRequest)(nil),            // 3: ecs.v1.MoveRequest
+	(*v1.ForwardRequest)(nil),         // 4: ecs.v1.ForwardRequest
+	(*v1.ReadIndexRequest)(nil),       // 5: ecs.v1.ReadIndexRequest
+	(*v1.ExplainRequest)(nil),         // 6: ecs.v1.ExplainRequest
+	(*v1.ImagesRequest)(nil),          // 7: ecs.v1.ImagesRequest
+	(*v1.TriesRequest)(nil),           // 8: ecs.v1.TriesRequest
+	(*v1.JoinRequest)(nil),            // 9: ecs.v1.JoinRequest
+	(*v1.LeaveRequest)(nil),           // 10: ecs.v1.LeaveRequest
+	(*v1.UpgradeRequest)(nil),         // 11: ecs.v1.UpgradeRequest
+	(*v1.GoRequest)(nil),              // 12: ecs.v1.GoRequest
+	(*v1.HashRequest)(nil),            // 13: ecs.v1.HashRequest
+	(*v1.Comparison)(nil),             // 14: ecs.v1.Comparison
+	(*v1.OutputRequest)(nil),          // 15: ecs.v1.OutputRequest
+	(*v1.DiscardRequest)(nil),         // 16: ecs.v1.DiscardRequest
+	(*v1.AttachInput)(nil),            // 17: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),             // 18: ecs.v1.FilesPiece
+	(*v1.Token)(nil),                  // 19: ecs.v1.Token
+	(*v1.TunnelPiece)(nil),            // 20: ecs.v1.TunnelPiece
+	(*v1.LogRequest)(nil),             // 21: ecs.v1.LogRequest
+	(*v1.ContainersRequest)(nil),      // 22: ecs.v1.ContainersRequest
+	(*v1.DownloadsRequest)(nil),       // 23: ecs.v1.DownloadsRequest
+	(*v1.NetworkRequest)(nil),         // 24: ecs.v1.NetworkRequest
+	(*v1.RenewRequest)(nil),           // 25: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),           // 26: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),             // 27: ecs.v1.GossipHeld
+	(*v1.BlobRequest)(nil),            // 28: ecs.v1.BlobRequest
+	(*v1.BlobIDs)(nil),                // 29: ecs.v1.BlobIDs
+	(*v1.SaveRequest)(nil),            // 30: ecs.v1.SaveRequest
+	(*v1.ControlMessage)(nil),         // 31: ecs.v1.ControlMessage
+	(*v1.TurnAnswer)(nil),             // 32: ecs.v1.TurnAnswer
+	(*v1.ImagePin)(nil),               // 33: ecs.v1.ImagePin
+	(*v1.MoveAnswer)(nil),             // 34: ecs.v1.MoveAnswer
+	(*v1.ForwardAnswer)(nil),          // 35: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),        // 36: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),          // 37: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),           // 38: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),            // 39: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),             // 40: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),            // 41: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),          // 42: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),               // 43: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),             // 44: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),         // 45: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),            // 46: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),          // 47: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),              // 48: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),            // 49: ecs.v1.FilesStored
+	(*v1.FilesUnavailableAnswer)(nil), // 50: ecs.v1.FilesUnavailableAnswer
+	(*v1.LogAnswer)(nil),              // 51: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),       // 52: ecs.v1.ContainersAnswer
+	(*v1.DownloadsAnswer)(nil),        // 53: ecs.v1.DownloadsAnswer
+	(*v1.NetworkAnswer)(nil),          // 54: ecs.v1.NetworkAnswer
+	(*v1.RenewAnswer)(nil),            // 55: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil),    // 56: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),             // 57: ecs.v1.GossipRing
+	(*v1.ImageManifest)(nil),          // 58: ecs.v1.ImageManifest
+	(*v1.BlobPiece)(nil),              // 59: ecs.v1.BlobPiece
+	(*v1.SavedPiece)(nil),             // 60: ecs.v1.SavedPiece
+	(*v1.UnusedAnswer)(nil),           // 61: ecs.v1.UnusedAnswer
+	(*v1.SavedBase)(nil),              // 62: ecs.v1.SavedBase
+	(*v1.LayerPiece)(nil),             // 63: ecs.v1.LayerPiece
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
 	1,  // 1: ecs.v1.rpc.Sessions.AwaitTurn:input_type -> ecs.v1.TurnRequest
-	2,  // 2: ecs.v1.rpc.Moves.Move:input_type -> ecs.v1.MoveRequest
-	3,  // 3: ecs.v1.rpc.Peers.Forward:input_type -> ecs.v1.ForwardRequest
-	4,  // 4: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
-	5,  // 5: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
-	6,  // 6: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
-	7,  // 7: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
-	8,  // 8: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
-	9,  // 9: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
-	10, // 10: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
-	11, // 11: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
-	12, // 12: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
-	13, // 13: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
-	14, // 14: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
-	15, // 15: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
-	16, // 16: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
-	17, // 17: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	18, // 18: ecs.v1.rpc.Attach.FilesUnavailable:input_type -> ecs.v1.Token
-	19, // 19: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
-	20, // 20: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	21, // 21: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	22, // 22: ecs.v1.rpc.Downloads.List:input_type -> ecs.v1.DownloadsRequest
-	23, // 23: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
-	24, // 24: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	25, // 25: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	26, // 26: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	27, // 27: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
-	27, // 28: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
-	28, // 29: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
-	29, // 30: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
-	29, // 31: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
-	29, // 32: ecs.v1.rpc.Saves.Unused:input_type -> ecs.v1.SaveRequest
-	29, // 33: ecs.v1.rpc.Saves.Use:input_type -> ecs.v1.SaveRequest
-	29, // 34: ecs.v1.rpc.Saves.Describe:input_type -> ecs.v1.SaveRequest
-	29, // 35: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
-	29, // 36: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
-	30, // 37: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	31, // 38: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
-	32, // 39: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
-	33, // 40: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	34, // 41: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	35, // 42: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	36, // 43: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	37, // 44: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	38, // 45: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	39, // 46: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	40, // 47: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	41, // 48: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	42, // 49: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	43, // 50: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	44, // 51: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	45, // 52: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	46, // 53: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	47, // 54: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	48, // 55: ecs.v1.rpc.Attach.FilesUnavailable:output_type -> ecs.v1.FilesUnavailableAnswer
-	19, // 56: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	49, // 57: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	50, // 58: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	51, // 59: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
-	52, // 60: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
-	53, // 61: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	54, // 62: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	55, // 63: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	56, // 64: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
-	57, // 65: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
-	28, // 66: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
-	58, // 67: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
-	58, // 68: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
-	59, // 69: ecs.v1.rpc.Saves.Unused:output_type -> ecs.v1.UnusedAnswer
-	59, // 70: ecs.v1.rpc.Saves.Use:output_type -> ecs.v1.UnusedAnswer
-	60, // 71: ecs.v1.rpc.Saves.Describe:output_type -> ecs.v1.SavedBase
-	57, // 72: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
-	61, // 73: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
-	37, // [37:74] is the sub-list for method output_type
-	0,  // [0:37] is the sub-list for method input_type
+	2,  // 2: ecs.v1.rpc.Sessions.ProposeImage:input_type -> ecs.v1.ImageProposal
+	3,  // 3: ecs.v1.rpc.Moves.Move:input_type -> ecs.v1.MoveRequest
+	4,  // 4: ecs.v1.rpc.Peers.Forward:input_type -> ecs.v1.ForwardRequest
+	5,  // 5: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
+	6,  // 6: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
+	7,  // 7: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
+	8,  // 8: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
+	9,  // 9: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
+	10, // 10: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
+	11, // 11: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
+	12, // 12: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
+	13, // 13: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
+	14, // 14: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
+	15, // 15: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
+	16, // 16: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
+	17, // 17: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
+	18, // 18: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
+	19, // 19: ecs.v1.rpc.Attach.FilesUnavailable:input_type -> ecs.v1.Token
+	20, // 20: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
+	21, // 21: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	22, // 22: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	23, // 23: ecs.v1.rpc.Downloads.List:input_type -> ecs.v1.DownloadsRequest
+	24, // 24: ecs.v1.rpc.Networks.Await:input_type -> ecs.v1.NetworkRequest
+	25, // 25: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	26, // 26: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	27, // 27: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	28, // 28: ecs.v1.rpc.Blobs.Manifest:input_type -> ecs.v1.BlobRequest
+	28, // 29: ecs.v1.rpc.Blobs.Read:input_type -> ecs.v1.BlobRequest
+	29, // 30: ecs.v1.rpc.Blobs.Existing:input_type -> ecs.v1.BlobIDs
+	30, // 31: ecs.v1.rpc.Saves.Changes:input_type -> ecs.v1.SaveRequest
+	30, // 32: ecs.v1.rpc.Saves.Suspend:input_type -> ecs.v1.SaveRequest
+	30, // 33: ecs.v1.rpc.Saves.Unused:input_type -> ecs.v1.SaveRequest
+	30, // 34: ecs.v1.rpc.Saves.Use:input_type -> ecs.v1.SaveRequest
+	30, // 35: ecs.v1.rpc.Saves.Describe:input_type -> ecs.v1.SaveRequest
+	30, // 36: ecs.v1.rpc.Saves.Base:input_type -> ecs.v1.SaveRequest
+	30, // 37: ecs.v1.rpc.Saves.Layer:input_type -> ecs.v1.SaveRequest
+	31, // 38: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	32, // 39: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	33, // 40: ecs.v1.rpc.Sessions.ProposeImage:output_type -> ecs.v1.ImagePin
+	34, // 41: ecs.v1.rpc.Moves.Move:output_type -> ecs.v1.MoveAnswer
+	35, // 42: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	36, // 43: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	37, // 44: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	38, // 45: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	39, // 46: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	40, // 47: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	41, // 48: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	42, // 49: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	43, // 50: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	44, // 51: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	45, // 52: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	46, // 53: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	47, // 54: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	48, // 55: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	49, // 56: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	50, // 57: ecs.v1.rpc.Attach.FilesUnavailable:output_type -> ecs.v1.FilesUnavailableAnswer
+	20, // 58: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	51, // 59: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	52, // 60: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	53, // 61: ecs.v1.rpc.Downloads.List:output_type -> ecs.v1.DownloadsAnswer
+	54, // 62: ecs.v1.rpc.Networks.Await:output_type -> ecs.v1.NetworkAnswer
+	55, // 63: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	56, // 64: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	57, // 65: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	58, // 66: ecs.v1.rpc.Blobs.Manifest:output_type -> ecs.v1.ImageManifest
+	59, // 67: ecs.v1.rpc.Blobs.Read:output_type -> ecs.v1.BlobPiece
+	29, // 68: ecs.v1.rpc.Blobs.Existing:output_type -> ecs.v1.BlobIDs
+	60, // 69: ecs.v1.rpc.Saves.Changes:output_type -> ecs.v1.SavedPiece
+	60, // 70: ecs.v1.rpc.Saves.Suspend:output_type -> ecs.v1.SavedPiece
+	61, // 71: ecs.v1.rpc.Saves.Unused:output_type -> ecs.v1.UnusedAnswer
+	61, // 72: ecs.v1.rpc.Saves.Use:output_type -> ecs.v1.UnusedAnswer
+	62, // 73: ecs.v1.rpc.Saves.Describe:output_type -> ecs.v1.SavedBase
+	59, // 74: ecs.v1.rpc.Saves.Base:output_type -> ecs.v1.BlobPiece
+	63, // 75: ecs.v1.rpc.Saves.Layer:output_type -> ecs.v1.LayerPiece
+	38, // [38:76] is the sub-list for method output_type
+	0,  // [0:38] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

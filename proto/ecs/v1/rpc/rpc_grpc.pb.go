@@ -23,8 +23,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Sessions_Session_FullMethodName   = "/ecs.v1.rpc.Sessions/Session"
-	Sessions_AwaitTurn_FullMethodName = "/ecs.v1.rpc.Sessions/AwaitTurn"
+	Sessions_Session_FullMethodName      = "/ecs.v1.rpc.Sessions/Session"
+	Sessions_AwaitTurn_FullMethodName    = "/ecs.v1.rpc.Sessions/AwaitTurn"
+	Sessions_ProposeImage_FullMethodName = "/ecs.v1.rpc.Sessions/ProposeImage"
 )
 
 // SessionsClient is the client API for Sessions service.
@@ -36,6 +37,8 @@ type SessionsClient interface {
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.AgentMessage, v1.ControlMessage], error)
 	// AwaitTurn returns when the program of an assignment with `paced` may start.
 	AwaitTurn(ctx context.Context, in *v1.TurnRequest, opts ...grpc.CallOption) (*v1.TurnAnswer, error)
+	// ProposeImage is for an assignment with `propose_image`. It returns the image that the attempt must run.
+	ProposeImage(ctx context.Context, in *v1.ImageProposal, opts ...grpc.CallOption) (*v1.ImagePin, error)
 }
 
 type sessionsClient struct {
@@ -69,6 +72,16 @@ func (c *sessionsClient) AwaitTurn(ctx context.Context, in *v1.TurnRequest, opts
 	return out, nil
 }
 
+func (c *sessionsClient) ProposeImage(ctx context.Context, in *v1.ImageProposal, opts ...grpc.CallOption) (*v1.ImagePin, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.ImagePin)
+	err := c.cc.Invoke(ctx, Sessions_ProposeImage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SessionsServer is the server API for Sessions service.
 // All implementations must embed UnimplementedSessionsServer
 // for forward compatibility.
@@ -78,6 +91,8 @@ type SessionsServer interface {
 	Session(grpc.BidiStreamingServer[v1.AgentMessage, v1.ControlMessage]) error
 	// AwaitTurn returns when the program of an assignment with `paced` may start.
 	AwaitTurn(context.Context, *v1.TurnRequest) (*v1.TurnAnswer, error)
+	// ProposeImage is for an assignment with `propose_image`. It returns the image that the attempt must run.
+	ProposeImage(context.Context, *v1.ImageProposal) (*v1.ImagePin, error)
 	mustEmbedUnimplementedSessionsServer()
 }
 
@@ -93,6 +108,9 @@ func (UnimplementedSessionsServer) Session(grpc.BidiStreamingServer[v1.AgentMess
 }
 func (UnimplementedSessionsServer) AwaitTurn(context.Context, *v1.TurnRequest) (*v1.TurnAnswer, error) {
 	return nil, status.Error(codes.Unimplemented, "method AwaitTurn not implemented")
+}
+func (UnimplementedSessionsServer) ProposeImage(context.Context, *v1.ImageProposal) (*v1.ImagePin, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProposeImage not implemented")
 }
 func (UnimplementedSessionsServer) mustEmbedUnimplementedSessionsServer() {}
 func (UnimplementedSessionsServer) testEmbeddedByValue()                  {}
@@ -140,6 +158,24 @@ func _Sessions_AwaitTurn_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Sessions_ProposeImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.ImageProposal)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SessionsServer).ProposeImage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Sessions_ProposeImage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SessionsServer).ProposeImage(ctx, req.(*v1.ImageProposal))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Sessions_ServiceDesc is the grpc.ServiceDesc for Sessions service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -150,6 +186,10 @@ var Sessions_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AwaitTurn",
 			Handler:    _Sessions_AwaitTurn_Handler,
+		},
+		{
+			MethodName: "ProposeImage",
+			Handler:    _Sessions_ProposeImage_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
