@@ -11,7 +11,7 @@ import (
 // ParseTaskV1 parses the body of POST /v1.1/tasks. With separateTag, it parses that of
 // /v1.0/tasks, which has the tag of the image in a member of its own.
 func ParseTaskV1(body []byte, separateTag bool) (Request, error) {
-	r := Request{API: task.V1, Spec: task.Spec{DefaultCaps: true, MaxOutput: task.V1MaxOutput, InfrastructureRetries: task.DefaultRetries,
+	r := Request{API: task.V1, Spec: task.Spec{DefaultCaps: true, InfrastructureRetries: task.DefaultRetries,
 		Resources: task.Resources{Memory: task.DefaultV1Memory}}}
 	err := strictjson.Parse(body, func(o *strictjson.Fields) {
 		s, route, root := &r.Spec, "v1.1", o.Value

@@ -305,10 +305,8 @@ const (
 	DefaultMemory        = 256 << 20
 	DefaultV1Memory      = 1 << 30
 	DefaultPids          = 256
-	DefaultMaxOutput     = 1 << 20
-	V1MaxOutput          = 64 << 20
-	AttachedMaxOutput    = 64 << 20 // with a terminal, or standard input open
-	DefaultRetries       = 3        // for infrastructure failures; program failures have none
+	DefaultMaxOutput     = 64 << 20
+	DefaultRetries       = 3 // for infrastructure failures; program failures have none
 	DefaultBackoff       = time.Second
 	DefaultRetention     = 24 * time.Hour
 	MaxRetention         = 7 * 24 * time.Hour
@@ -400,9 +398,6 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 	setDefault(&r.MilliCPU, s.DefaultCPU())
 	setDefault(&r.MilliCPULimit, max(DefaultMilliCPULimit, r.MilliCPU))
 	setDefault(&r.Pids, DefaultPids)
-	if s.OpenStdin || s.TTY {
-		setDefault(&s.MaxOutput, AttachedMaxOutput)
-	}
 	if s.OpenStdin {
 		// Input that was sent to a lost attempt can't be sent again.
 		setDefault(&s.Delivery, AtMostOnce)

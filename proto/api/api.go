@@ -31,6 +31,9 @@ const (
 	// wrote: "stdout=52428800" or "stdout=1, stderr=2". For outputs it holds the number
 	// of bytes that were kept.
 	HeaderTruncated = "X-ECS-Truncated"
+	// HeaderPartial, with the value "true", accepts the kept part of truncated output. It is a header because control
+	// nodes of earlier releases refuse an unknown query parameter.
+	HeaderPartial = "X-ECS-Partial"
 	// HeaderGap names the first and the last byte that are missing of a truncated stream:
 	// "1048576-2999999". What follows them is in the task, see Stream.Tail.
 	HeaderGap = "X-ECS-Gap"

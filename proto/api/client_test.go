@@ -301,7 +301,10 @@ func TestOutputThatBreaksOffIsAnError(t *testing.T) {
 		b, err := io.ReadAll(r)
 		return string(b), r.Truncated(), err
 	}
-	if got, cut, err := read(OutputOptions{}); got != "whole" || !cut || err != nil {
+	if _, _, err := read(OutputOptions{}); !errors.Is(err, &Problem{Code: CodeOutputTruncated}) {
+		t.Errorf("got %v, want an error although the service has not refused the truncated stream", err)
+	}
+	if got, cut, err := read(OutputOptions{Partial: true}); got != "whole" || !cut || err != nil {
 		t.Errorf("got %q, %v, %v, want it whole and truncated", got, cut, err)
 	}
 	if got, _, err := read(OutputOptions{Follow: true}); got != "part" || err == nil {

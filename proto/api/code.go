@@ -80,6 +80,9 @@ const (
 	CodeInterpreterFailed Code = "interpreter_failed"
 	CodeReaderReplaced    Code = "reader_replaced"
 	CodeStoreUnavailable  Code = "store_unavailable"
+
+	// CodeOutputTruncated refuses output of which only a part is kept; see HeaderPartial.
+	CodeOutputTruncated Code = "output_truncated"
 )
 
 // CodeInfo describes a code and its HTTP status.
@@ -181,6 +184,8 @@ func Codes() []CodeInfo {
 			"The task, batch or other object that the request refers to has changed, or is still busy; the detail says which."},
 		{CodeOutputLost, http.StatusGone, "The output is gone", false,
 			"The task's result is still valid, but its output is no longer available. The field lost has the size and hash of that output."},
+		{CodeOutputTruncated, http.StatusConflict, "Only a part of the output is kept", false,
+			"Run the task with a larger max_output or max_outputs, or accept the part with the header X-ECS-Partial."},
 		{CodeMembership, http.StatusConflict, "The node can't join or leave", false,
 			"The cluster would lose its majority, the node is not reachable, or the node belongs to another cluster; the detail says what to do."},
 		{CodeStoreFails, http.StatusConflict, "The object store fails", false,

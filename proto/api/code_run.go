@@ -42,7 +42,10 @@ type CodeResult struct {
 	// ExecutionCount counts the calls of the context. If it is 1, the code has found no earlier variables.
 	ExecutionCount int  `json:"execution_count"`
 	Truncated      bool `json:"truncated"` // output or results were left out because of their size
-	TimedOut       bool `json:"timed_out"` // Error is then set too
+	// StdoutTruncated and StderrTruncated say that a part of that stream was left out.
+	StdoutTruncated bool `json:"stdout_truncated,omitzero"`
+	StderrTruncated bool `json:"stderr_truncated,omitzero"`
+	TimedOut        bool `json:"timed_out"` // Error is then set too
 	// Restarted is set in the first result after the context has lost its variables, for example through a pause, and explains
 	// the loss. Stderr and the traceback of Error then begin with the same text.
 	Restarted string `json:"restarted,omitempty"`

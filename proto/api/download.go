@@ -30,14 +30,17 @@ type DownloadOptions struct {
 	// Patience is how long the download may get no byte before it fails. If it is 0, it is that of the
 	// client (WithPatience), and at least StorePatience for a result that is in an object store.
 	Patience time.Duration
+	// Partial accepts the kept part of a truncated stream or archive.
+	Partial bool
 }
 
-// Download writes what is kept of a finished task's Stdout or Stderr, or its OutputsTar, to w. It
+// Download writes a finished task's Stdout or Stderr, or its OutputsTar, to w. It
 // needs about 1 MiB of memory for any size, and has no time limit while it makes progress. If the
 // answer breaks off or stands still, it continues at the same byte through any endpoint.
 //
 // It checks the SHA-256 before it writes the last bytes, so w has all bytes only if they are right.
-// The error has CodeOutputLost if the result is gone, and is that of w if a write has failed. The tar
+// The error has CodeOutputLost if the result is gone, and is that of w if a write has failed. If the
+// result is truncated, Download writes the kept part, and the error has CodeOutputTruncated. The tar
 // comes from an untrusted program: extract it with care, as cmd/ecsctl does.
 func (c *Client) Download(ctx context.Context, w io.Writer, t *Task, stream string, o DownloadOptions) error {
 	d := &download{client: c, to: w}
@@ -59,7 +62,13 @@ func (c *Client) Download(ctx context.Context, w io.Writer, t *Task, stream stri
 	if err := d.deliver(head[min(o.Offset, int64(len(head))):]); err != nil {
 		return err
 	}
-	return d.run(ctx)
+	if err := d.run(ctx); err != nil {
+		return err
+	}
+	if d.truncated && !o.Partial {
+		return errTruncated(fmt.Sprintf("task %s has kept only %d bytes of its %s; raise its max_output or max_outputs", t.ID, d.size, stream))
+	}
+	return nil
 }
 
 // InStore reports whether an object store has the output or the files of a finished task. Their size
@@ -71,11 +80,12 @@ func (t *Task) InStore() bool {
 
 // download is one call of Download.
 type download struct {
-	client   *Client
-	call     call
-	size     int64
-	sha256   string
-	patience time.Duration
+	client    *Client
+	call      call
+	size      int64
+	sha256    string
+	patience  time.Duration
+	truncated bool
 
 	to     io.Writer
 	at     int64 // the offset of the next byte
@@ -98,7 +108,7 @@ func (d *download) describe(t *Task, stream string) (head []byte, err error) {
 		if kept.Attempt > 0 {
 			d.call.query.Set("attempt", strconv.Itoa(kept.Attempt))
 		}
-		d.size, d.sha256 = kept.Kept, kept.SHA256
+		d.size, d.sha256, d.truncated = kept.Kept, kept.SHA256, kept.Truncated
 		return kept.Content()
 	case t.Outputs == nil:
 		return nil, &Problem{Status: http.StatusNotFound, Code: CodeNoOutputs, Title: "The task has no outputs", Task: t.ID,
@@ -107,7 +117,7 @@ func (d *download) describe(t *Task, stream string) (head []byte, err error) {
 		return nil, &Problem{Status: http.StatusGone, Code: CodeOutputLost, Title: "The files are gone", Task: t.ID, Detail: t.Outputs.Lost}
 	}
 	d.call = call{method: http.MethodGet, path: taskPath(t.ID) + "/outputs"}
-	d.size, d.sha256 = t.Outputs.Bytes, t.Outputs.SHA256
+	d.size, d.sha256, d.truncated = t.Outputs.Bytes, t.Outputs.SHA256, t.Outputs.Truncated
 	return nil, nil
 }
 

@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // ExecRequest is the body of POST /v2/tasks/{id}/exec. Only Command is required. What it leaves
 // empty is taken from the task.
@@ -68,6 +71,14 @@ type ExecOutput struct {
 
 // Content returns the bytes of Data.
 func (o ExecOutput) Content() ([]byte, error) { return decode(o.Encoding, o.Data) }
+
+// Whole returns all that the command has written to the stream. The error has CodeOutputTruncated if Data is only its end.
+func (o ExecOutput) Whole() ([]byte, error) {
+	if o.Truncated {
+		return nil, errTruncated(fmt.Sprintf("the command wrote %d bytes; read them with Sandbox.Follow, or redirect them to a file", o.Bytes))
+	}
+	return o.Content()
+}
 
 // ExecList is the answer of GET /v2/tasks/{id}/exec: the commands that run, oldest first.
 type ExecList struct {

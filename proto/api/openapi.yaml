@@ -333,11 +333,13 @@ paths:
       operationId: getOutput
       summary: Read stdout or stderr
       description: |
-        Returns the task's stdout or stderr, exactly as the program wrote it. For a finished task, the response has all
-        the bytes that the cluster has kept, or the range of them that you request. For an unfinished task, the response
+        Returns the task's stdout or stderr, exactly as the program wrote it. For an unfinished task, the response
         has the output so far. With `follow`, the response continues with new output until the task has finished. The
-        headers with the size, hash and truncation then come as HTTP trailers, and a response that ends without these
-        trailers is incomplete.
+        headers with the size, hash and truncation then come as HTTP trailers. The transfer breaks off if the task is
+        retried after some bytes were sent.
+
+        If the stream is truncated, the response is 409, or breaks off if it has begun. The exceptions are `HEAD`, a
+        request with `X-ECS-Partial`, and a `Range` that ends within the kept bytes or comes with `If-Range`.
 
         To continue an interrupted download, ask any control node for the rest with `Range: bytes=N-`, and with the
         response's `ETag` in `If-Range`. Retry after a 503, because the node or the object store may be back soon. After
@@ -367,6 +369,7 @@ paths:
           in: header
           description: 'The range of bytes to return. You can request only one range, and only from a finished task.'
           schema: {type: string, examples: ['bytes=8192-']}
+        - $ref: '#/components/parameters/partial'
         - $ref: '#/components/parameters/cid'
       responses:
         '200':
@@ -387,6 +390,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The program wrote more than the cluster has kept (`output_truncated`).'}
         '410': {$ref: '#/components/responses/OutputLost'}
         '416': {$ref: '#/components/responses/BadRange'}
         '503': {$ref: '#/components/responses/Later', description: 'The node that holds the output does not respond (`unreachable`), or the object store fails (`store_unavailable`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
@@ -413,6 +417,7 @@ paths:
           in: header
           description: The range of bytes to return. You can request only one range.
           schema: {type: string, examples: ['bytes=8192-']}
+        - $ref: '#/components/parameters/partial'
         - $ref: '#/components/parameters/cid'
       responses:
         '200':
@@ -432,7 +437,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such task (`not_found`). Or the task requested no files, or its program never ran (`no_outputs`).'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished, so its files are not collected yet (`not_finished`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished, so its files are not collected yet (`not_finished`), or some files did not fit into the archive (`output_truncated`).'}
         '410': {$ref: '#/components/responses/Problem', description: 'The files could not be kept, or were lost with their node (`output_lost`).'}
         '416': {$ref: '#/components/responses/BadRange'}
         '503': {$ref: '#/components/responses/Later', description: 'The node that holds the output does not respond (`unreachable`), or the object store fails (`store_unavailable`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
@@ -705,13 +710,14 @@ paths:
         If the caller reads more slowly than the command writes, the command waits for the caller. A caller that reads
         nothing for two minutes is disconnected. While no caller reads, new output overwrites old output, unless the
         command was started with `await_reader`. If output was overwritten, the next piece has an offset beyond the end
-        of the previous piece. After a broken connection, or an `error` with the status 503, repeat the request at any
+        of the previous piece, and the transfer breaks off after the line with `exit`. After a broken connection, or an `error` with the status 503, repeat the request at any
         control node, and pass the offsets that you have reached in `stdout` and `stderr`.
       parameters:
         - {name: stdout, in: query, description: How many bytes of stdout the caller already has, schema: {type: integer, minimum: 0, default: 0}}
         - {name: stderr, in: query, description: How many bytes of stderr the caller already has, schema: {type: integer, minimum: 0, default: 0}}
         - {name: reader, in: query, description: 'A name of your choice that identifies the caller across its connections. When a call arrives with the same name as an earlier call, the command stops waiting for the earlier call, whose connection may have broken unnoticed.', schema: {type: string, maxLength: 64, pattern: '^[A-Za-z0-9._-]+$'}}
         - {name: X-ECS-Warning-Events, in: header, description: 'With the value `true`, the response also has events with the field `warning`.', schema: {type: string}}
+        - $ref: '#/components/parameters/partial'
         - $ref: '#/components/parameters/cid'
       responses:
         '200': {description: 'The command''s output, as one event in each line', content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/ExecEvent'}}}}
@@ -3603,6 +3609,11 @@ components:
       in: header
       description: 'A value of your choice that makes the request safe to repeat. A request with the same key and the same body returns the same task or batch, on any control node, until that task or batch is deleted. A request with the same key and another body gets the error `key_conflict`.'
       schema: {type: string, minLength: 1, maxLength: 255}
+    partial:
+      name: X-ECS-Partial
+      in: header
+      description: With `true`, the caller accepts output of which a part is missing.
+      schema: {type: string}
     attached:
       name: X-ECS-Attached
       in: header
@@ -3897,8 +3908,7 @@ components:
           type: boolean
           description: |
             Keeps the program's standard input open for callers that attach. Input that was sent to a lost attempt can't
-            be sent again, so this field changes the default of `delivery` to `at_most_once`. It also changes the
-            default of `max_output` to 64MiB.
+            be sent again, so this field changes the default of `delivery` to `at_most_once`.
         tty_size:
           type: object
           additionalProperties: false
@@ -3906,7 +3916,7 @@ components:
           properties:
             rows: {type: integer, minimum: 1, maximum: 65535, description: 'Height in lines'}
             cols: {type: integer, minimum: 1, maximum: 65535, description: 'Width in characters'}
-        tty: {type: boolean, description: 'Gives the program a terminal, so that all its output goes to stdout. This field changes the default of `max_output` to 64MiB.'}
+        tty: {type: boolean, description: 'Gives the program a terminal, so that all its output goes to stdout.'}
         files:
           type: array
           maxItems: 64
@@ -4050,7 +4060,7 @@ components:
                 `node.pool`.
         priority: {type: integer, minimum: -100, maximum: 100, description: 'Among the waiting tasks of one key, the task with the highest priority starts first. The default is 0. Tasks of other keys are not affected.'}
         registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s credentials for the registry of the image'}
-        max_output: {$ref: '#/components/schemas/Size', description: 'How much of stdout and of stderr is kept. The default is 1MiB. The maximum is 64MiB, or the cluster''s `max_result` if the cluster has an object store. The key''s `max_result` can lower that maximum. If you ask for more than the maximum, a size of up to 64MiB is lowered to the maximum, and a larger size is refused.'}
+        max_output: {$ref: '#/components/schemas/Size', description: 'How much of stdout and of stderr is kept. The default is 64MiB. The maximum is 64MiB, or the cluster''s `max_result` if the cluster has an object store. The key''s `max_result` can lower that maximum. If you ask for more than the maximum, a size of up to 64MiB is lowered to the maximum, and a larger size is refused.'}
         max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar archive of `outputs` may be, at least 1KiB. The maximum is the same as for `max_output`, and the default is that maximum. A request whose `User-Agent` begins with `Go-http-client/` has the default 64MiB, because older Go clients cannot fetch more.'}
         create_outputs: {type: boolean, description: 'Before the program starts, each path of `outputs` that does not exist is created as a directory that belongs to the program''s user.'}
         max_inline: {$ref: '#/components/schemas/Size', description: 'How much of stdout and of stderr the response includes. The default is 1MiB, and the maximum is 64MiB.'}
@@ -4137,6 +4147,8 @@ components:
         error: {$ref: '#/components/schemas/CodeError'}
         execution_count: {type: integer, description: 'The number of this call in its context. If the number is 1, the context was new, so the code had no variables from earlier calls.'}
         truncated: {type: boolean, description: Whether output or results were left out because of their size}
+        stdout_truncated: {type: boolean, description: Whether a part of `stdout` was left out}
+        stderr_truncated: {type: boolean, description: Whether a part of `stderr` was left out}
         timed_out: {type: boolean, description: 'Whether the code was interrupted at its timeout. If so, `error` is set too.'}
         restarted: {type: string, description: 'This field is present only in the first result after the context has lost its variables, for example through a pause. It explains the loss. `stderr` and the traceback begin with the same text.'}
     CodeOutput:
@@ -4442,7 +4454,7 @@ components:
       required: [bytes, kept, sha256, truncated]
       properties:
         encoding: {enum: [utf-8, base64], description: 'How `data` is encoded. The value is `base64` if the bytes are not valid UTF-8.'}
-        data: {type: string, description: 'The beginning of the bytes that the cluster has kept. If the data has `kept` bytes, it is complete. The field is absent in lists and events.'}
+        data: {type: string, description: 'The beginning of the bytes that the cluster has kept. It is the whole stream only if it has `bytes` bytes. The field is absent in lists and events.'}
         bytes: {type: integer, minimum: 0, description: The number of bytes that the program wrote}
         kept: {type: integer, minimum: 0, description: The number of written bytes that the cluster has kept}
         sha256: {type: string, pattern: '^[0-9a-f]{64}$', description: The SHA-256 of the kept bytes}

@@ -22,18 +22,25 @@ type OutputOptions struct {
 	Follow bool
 	// Patience replaces that of the client (WithPatience) for this call, unless it is 0.
 	Patience time.Duration
+	// Partial accepts the kept part of a truncated stream. OutputReader.Truncated then says whether it is one.
+	Partial bool
 }
 
 // Output returns the raw bytes of one stream, Stdout or Stderr. The caller closes it. An
 // unexpected end, for example of a followed attempt that was lost, is an error of Read,
 // never a clean end. If the output is damaged on its node, Output or Read returns CodeOutputLost.
+// If it is truncated, one of them returns CodeOutputTruncated.
 func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions) (*OutputReader, error) {
 	q := call{method: http.MethodGet, path: taskPath(id) + "/output", query: url.Values{"stream": {stream}}, timeout: o.Patience}
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
+	q.header = make(http.Header)
+	if o.Partial {
+		q.header.Set(HeaderPartial, "true")
+	}
 	if o.Offset > 0 {
-		q.header = http.Header{"Range": {"bytes=" + strconv.FormatInt(o.Offset, 10) + "-"}}
+		q.header.Set("Range", "bytes="+strconv.FormatInt(o.Offset, 10)+"-")
 	}
 	resp, err := c.do(ctx, q)
 	if errors.Is(err, &Problem{Code: CodeRange}) {
@@ -47,7 +54,7 @@ func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions)
 		resp.Body.Close()
 		// An unfinished task has no ranges. Range is tried first, because earlier versions of the
 		// service refuse the parameter.
-		q.header = nil
+		q.header.Del("Range")
 		q.query.Set("offset", strconv.FormatInt(o.Offset, 10))
 		if resp, err = c.do(ctx, q); err != nil {
 			return nil, fmt.Errorf("output of the unfinished task %s from byte %d: %w", id, o.Offset, err)
@@ -59,7 +66,8 @@ func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions)
 // Outputs returns the tar of the files that a finished task left, starting at an offset.
 // The caller closes it. The error is CodeNotFinished before the task has finished,
 // CodeNoOutputs if it requested none or never ran, and CodeOutputLost if the files are no
-// longer available. The tar comes from an untrusted program: extract it with care, as
+// longer available. It is CodeOutputTruncated if some files did not fit, and Download can then
+// fetch the others. The tar comes from an untrusted program: extract it with care, as
 // cmd/ecsctl does.
 func (c *Client) Outputs(ctx context.Context, id string, offset int64) (*OutputReader, error) {
 	q := call{method: http.MethodGet, path: taskPath(id) + "/outputs"}
@@ -99,13 +107,16 @@ func (c *Client) outputReader(ctx context.Context, q call, resp *http.Response, 
 	return &OutputReader{resp: resp, offset: offset, request: &outputRequest{ctx: ctx, cancel: cancel, client: c, call: q}}
 }
 
-// lostAt returns the problem if the output is lost at an offset, and otherwise nil. An answer that
+// lostAt returns the problem if the output is lost or cut at an offset, and otherwise nil. An answer that
 // has begun can only break off, so the reason takes another request.
 func (q *outputRequest) lostAt(offset int64) error {
 	ctx, cancel := context.WithTimeout(q.ctx, askWithin)
 	defer cancel()
 	at := strconv.FormatInt(offset, 10)
 	again := call{method: http.MethodGet, path: q.call.path, timeout: noTimeout}
+	if q.acceptsPartial() {
+		again.header = http.Header{HeaderPartial: {"true"}}
+	}
 	if stream := q.call.query["stream"]; stream != nil {
 		again.query = url.Values{"stream": stream, "offset": {at}} // an unfinished task has no ranges
 	} else {
@@ -115,10 +126,17 @@ func (q *outputRequest) lostAt(offset int64) error {
 	if err == nil {
 		resp.Body.Close()
 	}
-	if errors.Is(err, &Problem{Code: CodeOutputLost}) {
+	if errors.Is(err, &Problem{Code: CodeOutputLost}) || errors.Is(err, &Problem{Code: CodeOutputTruncated}) {
 		return err
 	}
 	return nil
+}
+
+func (q *outputRequest) acceptsPartial() bool { return q.call.header.Get(HeaderPartial) != "" }
+
+// errTruncated returns the error for output of which only a part is kept.
+func errTruncated(detail string) error {
+	return &Problem{Status: http.StatusConflict, Code: CodeOutputTruncated, Title: "Only a part of the output is kept", Detail: detail}
 }
 
 // Read returns the next bytes. If the answer breaks off because the rest of the output is lost or
@@ -126,6 +144,9 @@ func (q *outputRequest) lostAt(offset int64) error {
 func (r *OutputReader) Read(p []byte) (int, error) {
 	n, err := r.resp.Body.Read(p)
 	r.offset += int64(n)
+	if err == io.EOF && r.Truncated() && !r.request.acceptsPartial() { // a control node of release 1.5.0 does not refuse it
+		return n, errTruncated("the rest exceeds the task's max_output or max_outputs")
+	}
 	if q := r.request; q != nil && !r.asked && err != nil && !errors.Is(err, io.EOF) && q.ctx.Err() == nil {
 		r.asked = true
 		if lost := q.lostAt(r.offset); lost != nil {
@@ -143,7 +164,7 @@ func (r *OutputReader) Close() error {
 	return r.resp.Body.Close()
 }
 
-// Truncated reports whether the program wrote more than was kept. For a followed stream
+// Truncated reports whether the program wrote more than was kept. For an unfinished task
 // it is valid only after Read has returned io.EOF.
 func (r *OutputReader) Truncated() bool {
 	return r.resp.Header.Get(HeaderTruncated) != "" || r.resp.Trailer.Get(HeaderTruncated) != ""

@@ -426,7 +426,7 @@ const (
 	EncodingBase64 = "base64"
 )
 
-// Content returns the decoded bytes of Data.
+// Content returns the decoded bytes of Data, which is only the beginning of a long stream. Client.Download gets all of it.
 func (s *Stream) Content() ([]byte, error) { return decode(s.Encoding, s.Data) }
 
 // TailContent returns the decoded bytes of Tail.

@@ -79,7 +79,7 @@ func fetch(ctx context.Context, n *node, t check.Record, stream string) check.Fe
 	defer cancel()
 	f := check.Fetch{Task: t.ID, Key: t.Key, Node: n.name, Stream: stream}
 	var got []byte
-	out, err := n.client.Output(ctx, t.ID, stream, api.OutputOptions{})
+	out, err := n.client.Output(ctx, t.ID, stream, api.OutputOptions{Partial: true}) // the checks judge a truncation
 	if err == nil {
 		got, err = io.ReadAll(out)
 		err = errors.Join(err, out.Close())

@@ -65,12 +65,12 @@ func equalBytes(t *testing.T, what string, got, want []byte) {
 	}
 }
 
-// TestOutputBeyondTheCapIsCountedNotKept prints 50 MiB with the default limit. The
+// TestOutputBeyondTheCapIsCountedNotKept prints 50 MiB with a limit of 1 MiB. The
 // program is neither blocked nor killed and exits with its own code.
 func TestOutputBeyondTheCapIsCountedNotKept(t *testing.T) {
 	c := sharedCluster(t)
 	before := agentMemory(t, c)
-	got := c.Run(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "spew", "52428800", ";", "exit", "9"}})
+	got := c.Run(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "spew", "52428800", ";", "exit", "9"}, MaxOutput: 1 << 20})
 	if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != 9 {
 		t.Fatalf("got %s %v %s, want exited 9", got.Outcome, got.ExitCode, got.Reason)
 	}
@@ -169,9 +169,47 @@ ecsctl wait $id
 for n in 1 3; do ecsctl logs --attempt $n $id 2>&1; done
 ecsctl logs --attempt 2 --stream stderr --tail 1 $id 2>&1
 ecsctl tasks show $id | grep -o -e '^  FATAL .*' -e ' backoff '
-ecsctl logs --attempt 4 $id; echo $?`)
-	s.Prints(t, "0\nout 1\nFATAL 1\nout 3\nFATAL 2\n  FATAL 1\n  FATAL 2\n backoff \n1\n")
+ecsctl logs --attempt 4 $id; echo $?
+ecsctl logs --all-attempts --stream stdout $id`)
+	s.Prints(t, "0\nout 1\nFATAL 1\nout 3\nFATAL 2\n  FATAL 1\n  FATAL 2\n backoff \n1\nout 1\nout 2\nout 3\n")
 	says(t, s, "it has had 3", 1)
+}
+
+func TestRedirectedStdoutHasOnlyTheLastAttempt(t *testing.T) {
+	t.Parallel()
+	s := sharedCluster(t).ScriptWithin(t, 3*time.Minute, `set -o pipefail
+run() { ecsctl run --retry-program 1 --backoff 500ms -l $GROUP "$@"; }
+same='if [ $ECS_ATTEMPT = 1 ]; then seq 11; sleep 1; exit 3; fi; seq 20'
+other='echo attempt $ECS_ATTEMPT; if [ $ECS_ATTEMPT = 1 ]; then seq 99; sleep 1; exit 3; fi'
+{ run $IMAGE sh -c "$same" >rows; echo file $? $(wc -l <rows); } >1 &
+{ run $IMAGE sh -c "$same" | wc -l; echo same $?; } >2 &
+{ echo old >log; run -i $IMAGE sh -c "$other" >>log </dev/null; echo appended $? $(cat log); } >3 &
+{ run $IMAGE sh -c "$other" | wc -l; echo other $?; } >4 &
+{ run --all-attempts $IMAGE sh -c "$other" | wc -l; echo all $?; } >5 &
+wait; cat 1 2 3 4 5`)
+	s.Prints(t, "file 0 20\n20\nsame 0\nappended 0 old attempt 2\n100\nother 125\n101\nall 0\n")
+}
+
+func TestLongOutputArrivesWholeOrTheRequestFails(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	long := api.TaskRequest{Image: harness.Busybox, Command: []string{"seq", "300000"}}
+	status, _, body := c.Get(0, "/v2/tasks/"+c.Run(t, 0, long).ID+"/output")
+	if lines := bytes.Count(body, []byte("\n")); status != http.StatusOK || lines != 300_000 {
+		t.Errorf("with the default limit: got %d with %d lines, want all of them", status, lines)
+	}
+
+	cut := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("seq 1000; sleep 600"), MaxOutput: 1000})
+	path := "/v2/tasks/" + cut.ID + "/output"
+	harness.Within(t, time.Minute, "the output of the running task is refused", func() bool {
+		status, _, _ := c.Get(0, path)
+		return status == http.StatusConflict
+	})
+	c.Script(t, `ecsctl logs $ID | wc -c; echo $PIPESTATUS; ecsctl kill $ID >/dev/null`, "ID="+cut.ID).Prints(t, "1000\n1\n")
+	c.Await(t, cut.ID, time.Minute)
+	if status, _, body := c.Get(0, path); status != http.StatusConflict || !bytes.Contains(body, []byte(api.CodeOutputTruncated)) {
+		t.Errorf("a finished task: got %d %.200s, want output_truncated", status, body)
+	}
 }
 
 func TestLogsPointsToTheAttemptBeforeABackoff(t *testing.T) {

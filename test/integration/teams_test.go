@@ -49,7 +49,7 @@ func TestDeletingATaskMakesRoomBelowTheCeiling(t *testing.T) {
 	small := api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo hi")}
 	next := c.Start(t, 0, small)
 	harness.Within(t, time.Minute, "it has printed", func() bool {
-		_, _, body := c.Get(0, "/v2/tasks/"+large.ID+"/output?stream=stdout")
+		_, _, body := c.Call(0, http.MethodGet, "/v2/tasks/"+large.ID+"/output", nil, api.HeaderPartial, "true")
 		return len(body) == 1<<20
 	})
 	c.prints(t, "kill", large.ID)

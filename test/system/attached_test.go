@@ -34,7 +34,7 @@ func TestAttachedClientGetsAllOutputOfAKilledAgent(t *testing.T) {
 	const n, killAt = 10_000_000, 8 << 20 // the program is still held back then
 	want, bytes := numbers(n)
 	task, err := client.Submit(t.Context(), api.TaskRequest{Image: harness.Busybox, Command: []string{"seq", "1", fmt.Sprint(n)},
-		Delivery: api.DeliveryAtMostOnce}, api.SubmitOptions{Attach: true})
+		Delivery: api.DeliveryAtMostOnce, MaxOutput: 1 << 20}, api.SubmitOptions{Attach: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func TestIdentityPage(t *testing.T) {
 func TestTroubleshootingPage(t *testing.T) {
 	t.Parallel()
 	r := newPageReader(t, "tasks/troubleshooting.md", `{"role":"run","team":"troubled","max_running":1}`)
-	r.follow("My task stays queued", "Permission denied, even as root", "The output is cut off")
+	r.follow("My task stays queued", "Permission denied, even as root")
 }
 
 func TestScriptsPage(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/output"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
@@ -41,7 +42,8 @@ func Attach(e *cli.Env) *cobra.Command {
 		Short: "Attach to a task: show its output, send input to it, and exit with its status",
 		Long: `Attach to a running task, for example after detaching with Ctrl-P Ctrl-Q or after
 run --detach: show its output as it appears, send input to its program, and exit
-with its status. For a task with a terminal only new output is shown.
+with its status. For a task with a terminal only new output is shown. A retried task's
+stdout is handled as by ecsctl run.
 
 Ctrl-C detaches; the task continues. If the task has a terminal, all keys are sent
 to the program, and Ctrl-P Ctrl-Q detaches.
@@ -53,6 +55,7 @@ and exits with 125 instead of 0. With --no-stdin it does not look at stdin.`,
 	}
 	find := tasks.TakesTasks(e, c, true)
 	noStdin := c.Flags().Bool("no-stdin", false, "show only the output")
+	allAttempts := c.Flags().Bool("all-attempts", false, output.AllAttemptsUsage)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		ids, err := find(ctx, client, args)
 		if err != nil {
@@ -75,7 +78,7 @@ and exits with 125 instead of 0. With --no-stdin it does not look at stdin.`,
 		if how.tty && terminal.Of(e.Stdin) == nil {
 			return cli.Usagef("%w", errTerminal)
 		}
-		s := newSession(e.Console, client)
+		s := newSession(e.Console, client, *allAttempts)
 		if how.tty {
 			if how.from, how.prompt, err = s.output.SkipToPrompt(ctx, task); err != nil {
 				return fmt.Errorf("attach to task %s: %w", task.ID, err)
@@ -223,7 +226,7 @@ func (s *session) show(id string, e attach.Event) error {
 	switch {
 	case e.Data != nil:
 		return s.output.Write(e.Stream, e.Data)
-	case e.Gap != nil && s.Raw.Load(): // a terminal shows only new output, so nothing is missing
+	case e.Gap != nil && s.Raw.Load() && cli.MayReachTerminal(s.Stdout): // a terminal shows only new output, so nothing is missing
 		s.output.SkipTo(e.Gap.Stream, e.Gap.Offset)
 	case e.Gap != nil:
 		s.output.Gap(e.Gap.Stream, e.Gap.Offset)

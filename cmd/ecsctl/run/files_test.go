@@ -102,7 +102,7 @@ func TestStoredFilesAreNotSentAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := newSession(i.Console, client).clusterSends(t.Context(), "t1"); got != stored {
+		if got := newSession(i.Console, client, false).clusterSends(t.Context(), "t1"); got != stored {
 			t.Errorf("stored %v: got %v", stored, got)
 		}
 		client.Close()

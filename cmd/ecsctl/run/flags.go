@@ -12,6 +12,7 @@ import (
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/internal/envfile"
+	"ecs/cmd/ecsctl/internal/output"
 	"ecs/cmd/ecsctl/internal/results"
 	"ecs/cmd/ecsctl/schedules"
 	"ecs/cmd/ecsctl/tasks"
@@ -28,7 +29,7 @@ type options struct {
 	files    fileFlags
 	results  *results.Outputs // parsed from outputs
 
-	detach, atMostOnce                bool
+	detach, atMostOnce, allAttempts   bool
 	execOptional                      bool // the user has not decided whether the task accepts commands
 	name, key, entrypoint, webhook    string
 	memory, cpus, shm, disk           string
@@ -87,7 +88,7 @@ func (o *options) table() []flag {
 		{"follow-links", &o.files.followLinks, "", "with --file, if a link leads out of the directory to a file, send that file instead of the link"},
 		{"output", &o.outputs, "/outputs", "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL, or with - to stdout as a tar"},
 		{"create-outputs", &r.CreateOutputs, "/create_outputs", "create each missing PATH of --output as a directory that the program's user can write to"},
-		{"max-output", &o.maxOutput, "/max_output", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; more than 64MiB needs an object store)"},
+		{"max-output", &o.maxOutput, "/max_output", "keep up to `SIZE` of each output stream, and its end (default 64MiB; more needs an object store)"},
 		{"max-outputs", &o.maxOutputs, "/max_outputs", "keep up to `SIZE` of the files of --output (default: the most that is allowed, which is 64MiB without an object store)"},
 
 		{"pull", &o.image.pull, "/pull", "`POLICY` for pulling the image: always, missing (default) or never"},
@@ -122,6 +123,7 @@ func (o *options) table() []flag {
 		{"retry-on", &r.Retry.OnExitCodes, "/retry/on_exit_codes", "with --retry-program, run it again only after these exit `CODES`; 137 includes out of memory, 124 includes a timeout"},
 		{"backoff", &r.Retry.Backoff, "/retry/backoff", "wait for `DURATION` before the program runs again, doubled each time (default 1s)"},
 		{"at-most-once", &o.atMostOnce, "", "never retry an attempt that may have started"},
+		{"all-attempts", &o.allAttempts, "", output.AllAttemptsUsage},
 
 		{"timeout", &r.Timeouts.Run, "/timeouts/run", "`DURATION` that the program may run (default 5m)"},
 		{"queue-timeout", &r.Timeouts.Queue, "/timeouts/queue", "`DURATION` that the task may wait for a node (default 24h)"},
@@ -312,7 +314,9 @@ func (o *options) addResources(given func(name string) bool) error {
 		parseSize("memory-reservation", o.memoryReservation, &r.MemoryReservation),
 		parseSize("max-outputs", o.maxOutputs, &o.request.MaxOutputs), parseSize("shm-size", o.shm, &r.Shm), parseSize("disk", o.disk, &r.Disk))
 	if o.request.MaxOutput == 0 && !o.detach {
-		o.request.MaxOutput = 64 << 20 // the most that every cluster accepts, because this command is to show all of the output
+		// This is the cluster's default too. It is spelled out exactly where ecsctl 1.5.0 does so, because a request that
+		// is repeated with its --key after an upgrade must have the same body.
+		o.request.MaxOutput = 64 << 20
 	}
 	if o.cpus != "" {
 		n, failed := api.ParseCPU(o.cpus)

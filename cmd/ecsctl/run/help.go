@@ -21,7 +21,7 @@ var taskGroups = []FlagGroup{
 	{"Image Flags", "pull pull-timeout with-registry-auth registry-user"},
 	{"File and Result Flags", "dataset follow-links create-outputs max-output max-outputs retention label webhook"},
 	{"Resource Flags", "gpus cpu-reservation memory-reservation allow-oom-kills disk shm-size pids-limit ulimit"},
-	{"Retry Flags", "retry-program retry-on backoff halt retry at-most-once key"},
+	{"Retry Flags", "retry-program retry-on backoff halt retry at-most-once all-attempts key"},
 	{"Timeout Flags", "total-timeout queue-timeout stop-timeout stop-signal lease"},
 	{"Schedule Flags", "schedule time-zone overlap"},
 	{"Placement Flags", "zone constraint spread priority"},

@@ -15,7 +15,7 @@ import (
 const peculiarFlags = `schedule time-zone overlap webhook detach secret-env allow-host network memory cpus disk shm-size
 	pids-limit cap-add allow-setuid isolation constraint public-port retry-program retry-on at-most-once queue-timeout
 	pull-timeout total-timeout stop-timeout max-output max-outputs create-outputs with-registry-auth registry-user
-	gpus allow-oom-kills`
+	gpus allow-oom-kills all-attempts`
 
 // WarnOfLateFlag warns of the first flag of ecsctl that stands after the image, where it belongs to the program.
 func WarnOfLateFlag(console *cli.Console, flags *pflag.FlagSet) {

@@ -52,8 +52,10 @@ so a task with --detach is not retried.
 
 An attempt that the cluster lost is retried at once on another node (--retry). A
 program that failed is run again only with --retry-program, after a pause that
-doubles each time (--backoff); --retry-on limits this to some exit codes. The output
-of all attempts is shown, and that of the last one is kept.
+doubles each time (--backoff); --retry-on limits this to some exit codes. A terminal
+shows the output of all attempts. A file on stdout is cut back, so that it holds only
+that of the last attempt. A pipe gets nothing twice, and if the last attempt does not
+repeat what the pipe has got, the command fails. --all-attempts prints everything.
 
 Exit statuses of ecsctl itself: 124 a time limit ended the task, 125 the service
 could not run it, or the program succeeded but its output or files did not all arrive,
@@ -121,7 +123,7 @@ could not run it, or the program succeeded but its output or files did not all a
 func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	s := newSession(e.Console, client)
+	s := newSession(e.Console, client, o.allAttempts)
 	canceller := &canceller{session: s, interrupts: e.Interrupts, leave: leave, passOn: o.request.TTY && !o.request.OpenStdin && !o.detach, accepted: make(chan string, 1)}
 	stopCancelling := canceller.watch(ctx)
 	defer stopCancelling()

@@ -50,7 +50,7 @@ func TestLaterAttemptStartsItsOutputAgainAndThatIsSaid(t *testing.T) {
 	s := clitest.NewService(t)
 	s.Events = []api.Event{clitest.OutputEvent(1, api.Stdout, 0, "first"), clitest.OutputEvent(2, api.Stdout, 0, "second"), clitest.OutputEvent(1, api.Stdout, 5, "late")}
 	i := invoke(s)
-	i.Run([]string{"run", "busybox"})
+	i.Run([]string{"run", "--all-attempts", "busybox"})
 	if i.Out.String() != "firstsecond" || !strings.Contains(i.Err.String(), "attempt 1 has ended") {
 		t.Errorf("got %q and %q, want the output of both attempts and a message", i.Out, i.Err)
 	}

@@ -36,9 +36,10 @@ type session struct {
 	endWatch func()       // see watchImage
 }
 
-func newSession(console *cli.Console, client *api.Client) *session {
+func newSession(console *cli.Console, client *api.Client, allAttempts bool) *session {
 	cli.HoldSIGPIPE()
-	return &session{Console: console, client: client, laterAttempt: make(chan int, 1), output: output.NewPrinter(console, client)}
+	printer := output.NewPrinter(console, client, allAttempts)
+	return &session{Console: console, client: client, laterAttempt: make(chan int, 1), output: printer}
 }
 
 func (s *session) cancel(ctx context.Context, id string) {

@@ -22,7 +22,7 @@ type Template struct {
 // inBatch has the help of the flags that mean something else in a batch. Those without help are refused.
 var inBatch = map[string]string{
 	"interactive": "", "tty": "", "exec": "", "idle": "", "idle-timeout": "", "on-deadline": "", "auto-resume": "", "paused-timeout": "",
-	"save-every": "", "public-port": "", "port-host": "",
+	"save-every": "", "public-port": "", "port-host": "", "all-attempts": "",
 	"detach":        "print the batch's id and exit",
 	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
 	"name":          "`NAME` that the other batch commands take for the newest run with it; your team shares its names",
@@ -113,6 +113,8 @@ func (t *Template) unsupported() error {
 		return errors.New("-t is not possible in a batch, because its items run without this command: try one item with `ecsctl run -t`")
 	case o.request.Exec || o.request.Idle:
 		return errors.New("--exec and --idle are not possible in a batch: start a task that accepts commands with `ecsctl run`")
+	case o.allAttempts:
+		return errors.New("--all-attempts is not possible in a batch or a schedule: `ecsctl logs --all-attempts TASK` prints the attempts of an item")
 	case t.flags.Changed("name"):
 		if err := api.CheckName(o.name); err != nil {
 			return fmt.Errorf("--name: %w", err)

@@ -62,7 +62,7 @@ func endOfStderr(ctx context.Context, client *api.Client, t *api.Task) ([]byte, 
 	}
 	var end bytes.Buffer
 	// The shorter patience ends the call with the cluster's reason, before the context ends it without one.
-	o := api.DownloadOptions{Offset: max(0, t.Stderr.Kept-endBytes), Patience: endsWithin / 2}
+	o := api.DownloadOptions{Offset: max(0, t.Stderr.Kept-endBytes), Patience: endsWithin / 2, Partial: true}
 	err := client.Download(ctx, &end, t, api.Stderr, o)
 	return end.Bytes(), err
 }

@@ -22,13 +22,15 @@ func tasksLogs(e *cli.Env) *cobra.Command {
 	var o output.LogsOptions
 	c := &cobra.Command{Use: "logs ID", Short: "Print a task's output: its stdout on stdout, its stderr on stderr",
 		Long: "Print a task's output: its stdout on stdout, its stderr on stderr. If a part of it was not kept or\n" +
-			"can't be reached, the command prints the rest, says what is missing, and exits with 1.",
+			"can't be reached, the command prints the rest, says what is missing, and exits with 1.\n\n" +
+			"With --follow, a retried task's stdout is handled as by ecsctl run.",
 		Example: "  ecsctl tasks logs --follow 01j8zk5m7q\n  ecsctl tasks logs --attempt 1 01j8zk5m7q"}
 	find := TakesTasks(e, c, true)
 	c.Flags().BoolVarP(&o.Follow, "follow", "f", false, "follow the output until the task has finished")
 	c.Flags().StringVar(&o.Stream, "stream", "", "only `STREAM`: stdout or stderr")
 	c.Flags().IntVarP(&o.Lines, "tail", "n", output.AllLines, "only the last `N` lines of each stream; -1: all")
 	c.Flags().IntVar(&o.Attempt, "attempt", 0, "the output of attempt `N`, counted from 1, instead of the last attempt")
+	c.Flags().BoolVar(&o.Earlier, "all-attempts", false, output.AllAttemptsUsage)
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case o.Stream != "" && o.Stream != api.Stdout && o.Stream != api.Stderr:
@@ -37,6 +39,8 @@ func tasksLogs(e *cli.Env) *cobra.Command {
 			return cli.Usagef("--attempt %d: attempts are counted from 1, and `ecsctl tasks show` lists them", o.Attempt)
 		case o.Attempt > 0 && o.Follow:
 			return cli.Usagef("--follow continues with later attempts, so it can't be used with --attempt")
+		case o.Attempt > 0 && o.Earlier:
+			return cli.Usagef("use either --attempt or --all-attempts")
 		}
 		return nil
 	}
@@ -48,7 +52,7 @@ func tasksLogs(e *cli.Env) *cobra.Command {
 		if o.Follow {
 			sayIfPaused(ctx, e.Console, client, ids[0])
 		}
-		p := output.NewPrinter(e.Console, client)
+		p := output.NewPrinter(e.Console, client, o.Earlier)
 		if err := p.Logs(ctx, ids[0], o); err != nil {
 			return fmt.Errorf("output of task %s: %w", ids[0], cli.WithListHint(err, cli.ListsTasks))
 		}

@@ -34,6 +34,7 @@ type pane struct {
 	AtEnd          bool   // it shows the end of the stream
 	Matches        int    // lines that the search has found, including those that are not shown
 	Searched       int64  // how many bytes were searched, if the stream is too long to search all of it
+	Truncated      bool   // only a part of the stream is kept
 	Fault          string // why output is missing
 
 	attempt int        // 0 unless the stream is that of an earlier attempt
@@ -70,8 +71,9 @@ func readPane(ctx context.Context, t *request, task *api.Task, name string, stor
 		p.resume = url.Values{skip: {strconv.FormatInt(p.showEnd(ctx, s, int64(from), int64(task.Spec.MaxOutput)), 10)}}
 	}
 	if stored != nil {
-		p.Bytes = stored.Bytes
+		p.Bytes, p.Truncated = stored.Bytes, stored.Truncated
 	} else if limit := int64(task.Spec.MaxOutput); limit > 0 && p.Bytes >= limit {
+		p.Truncated = true
 		p.Fault = "The output has reached the task's max_output of " + size(limit) + ", so newer lines are not kept. The last ones appear when the task ends."
 	}
 	limitSpans(p.Lines)

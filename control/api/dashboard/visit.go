@@ -64,6 +64,7 @@ func (v *visit) Read(ctx context.Context, target string, from, n int64, w io.Wri
 		}
 	}()
 	header := make(http.Header)
+	header.Set(api.HeaderPartial, "true") // the page shows what is missing
 	if n > 0 {
 		header.Set("Range", fmt.Sprintf("bytes=%d-%d", from, from+n-1))
 	}
@@ -81,6 +82,7 @@ func (v *visit) Read(ctx context.Context, target string, from, n int64, w io.Wri
 func (v *visit) Pass(target string) error {
 	p := &forwarder{ResponseWriter: v.w, visit: v}
 	header := http.Header{"Range": v.r.Header["Range"], "If-Range": v.r.Header["If-Range"]}
+	header.Set(api.HeaderPartial, v.r.URL.Query().Get("partial")) // a link can't have a header
 	if err := v.call(v.r.Context(), p, http.MethodGet, target, header, nil); err != nil {
 		return err
 	}

@@ -108,6 +108,9 @@ func (e *Env) Fork(r *Request, t *task.Task, count int, deadlineIn time.Duration
 	return copies, err
 }
 
+// AcceptsPartial reports whether the caller accepts output of which a part is missing.
+func (r *Request) AcceptsPartial() bool { return r.Header.Get(api.HeaderPartial) == "true" }
+
 // IsOwnClient reports whether a request comes from ecsctl, or from the Go or Python client, of any release.
 func IsOwnClient(r *http.Request) bool {
 	return r.UserAgent() == "ecs-go" || r.UserAgent() == "ecs-python"

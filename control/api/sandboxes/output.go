@@ -58,6 +58,11 @@ func (h *Resource) follow(w http.ResponseWriter, r *route.Request, box container
 	case last == io.EOF:
 		exit := codec.RenderCommand(out.Status)
 		_ = lines.send(api.ExecEvent{Exit: &exit}) // an error means that the client has disconnected
+		whole := streams[0].hasSent(exit.Stdout.Bytes) && streams[1].hasSent(exit.Stderr.Bytes)
+		if !whole && !r.AcceptsPartial() {
+			// A client that compares the offsets has all that it needs. One that only joins the pieces must fail.
+			panic(http.ErrAbortHandler)
+		}
 	case errors.As(tunnel.Problem(last), &p):
 		own := *p
 		codec.CompleteProblem(&own, telemetry.CID(ctx))
@@ -132,6 +137,7 @@ type followedStream struct {
 	offset int64  // the offset of the first byte that has not been sent
 	held   []byte // the beginning of a character
 	gaveUp bool   // the wait timed out, and an incomplete character was sent
+	missed bool   // some output was overwritten before it could be sent
 	binary bool   // a character was never completed, so no more bytes are held back
 }
 
@@ -148,7 +154,7 @@ func (s *followedStream) add(offset int64, data []byte) error {
 	s.binary, s.gaveUp = s.binary || s.gaveUp && text.PartialStart(data) == 0, false
 	if offset != s.offset+int64(len(s.held)) { // output was lost, so drop the halves of characters on both sides of the gap
 		from, _ := text.Whole(data)
-		s.offset, data = offset+int64(from), data[from:]
+		s.offset, s.missed, data = offset+int64(from), true, data[from:]
 	} else if len(s.held) > 0 {
 		data = append(s.held, data...)
 	}
@@ -158,6 +164,13 @@ func (s *followedStream) add(offset int64, data []byte) error {
 		defer s.due.Reset(restWithin) // start the timer after the send, so that a slow client does not use up the wait
 	}
 	return s.send(data)
+}
+
+// hasSent reports whether the client has got all that it has asked for of a stream with a length.
+func (s *followedStream) hasSent(length int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.missed && s.offset >= length
 }
 
 // flushWhenDue sends the held bytes of an incomplete character whenever restWithin expires, and once more when ctx ends.

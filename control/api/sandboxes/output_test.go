@@ -1,7 +1,10 @@
 package sandboxes_test
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -43,5 +46,36 @@ func TestOutputOfACommandHasWholeCharacters(t *testing.T) {
 	_, err := box.Follow(t.Context(), "c", &got, nil)
 	if !slices.Equal(got, writes{"一", "二三", "六七", "八"[:1]}) || !strings.Contains(fmt.Sprint(err), "missing") {
 		t.Errorf("followed output with a gap: got %q, %v", got, err)
+	}
+	if _, err := want.Whole(); !errors.Is(err, &api.Problem{Code: api.CodeOutputTruncated}) {
+		t.Errorf("got %v for the whole of a stream that has only its end", err)
+	}
+}
+
+func TestOutputOfACommandBreaksOffAfterAGap(t *testing.T) {
+	w := apitest.NewSandboxWorld(t)
+	id, _ := w.Sandbox()
+	w.Helper.Answer(func(c apitest.HelperConn, _ sandbox.Request) bool {
+		c.SendReply(sandbox.Reply{Status: &apitest.RunningCommand})
+		c.SendOutput(0, 5, []byte("o"))
+		c.SendOutput(1, 0, []byte("e"))
+		return c.SendReply(sandbox.Reply{Status: &apitest.EndedCommand}) == nil
+	})
+	for _, c := range []struct {
+		query, partial string
+		breaks         bool
+	}{{"", "", true}, {"", "true", false}, {"?stdout=5", "", false}} {
+		r, _ := http.NewRequest(http.MethodGet, w.URL+"/v2/tasks/"+string(id)+"/exec/c/output"+c.query, nil)
+		r.SetBasicAuth(apitest.Alice, "a-secret")
+		r.Header.Set(api.HeaderPartial, c.partial)
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if (err != nil) != c.breaks || !strings.Contains(string(body), `"exit"`) {
+			t.Errorf("%+v: got %s, %v", c, body, err)
+		}
 	}
 }

@@ -233,7 +233,7 @@ func TestGoodBodiesAreUnderstood(t *testing.T) {
 	}
 
 	id = w.Submitted(`{"image":"busybox:1","open_stdin":true,"tty":true}`)
-	if s = w.Snapshot().Task(id).Spec; !s.OpenStdin || !s.TTY || s.MaxOutput != task.AttachedMaxOutput || s.Delivery != task.AtMostOnce {
+	if s = w.Snapshot().Task(id).Spec; !s.OpenStdin || !s.TTY || s.MaxOutput != task.DefaultMaxOutput || s.Delivery != task.AtMostOnce {
 		t.Errorf("got %+v, want stdin open, a terminal, and their defaults", s)
 	}
 

@@ -77,8 +77,11 @@ func (h *Resource) raw(w http.ResponseWriter, r *route.Request) error {
 // finishedOutput serves the output of a finished task, from an offset or a range of it.
 func (h *Resource) finishedOutput(w http.ResponseWriter, r *route.Request, t *task.Task, name string, offset int64) error {
 	st := t.Result.Stream(name)
-	etag := `"` + codec.HashOf(st) + `"`
 	describe(w.Header(), name, st)
+	if err := refuseTruncated(r, t, name); err != nil {
+		return err
+	}
+	etag := etagOf(st)
 	w.Header().Set("ETag", etag)
 	w.Header().Set("Accept-Ranges", "bytes")
 	n, status := max(0, st.Kept-offset), http.StatusOK
@@ -158,9 +161,22 @@ func (h *Resource) outputSoFar(w http.ResponseWriter, r *route.Request, t *task.
 		return nil
 	}
 	begun := false
+	var refusal error
 	err := h.Agents.Output(r.Context(), t, name, offset, 0, false, func(c relay.Chunk) error {
+		if c.Truncated {
+			refusal = refuseTruncatedSoFar(r, t, name, c.Bytes)
+		}
+		if refusal != nil {
+			return refusal
+		}
+		if !begun {
+			w.Header().Set("Trailer", api.HeaderTruncated) // only the last chunk says whether the stream is truncated
+		}
 		begun = true
 		_, err := w.Write(c.Data)
+		if c.Truncated {
+			w.Header().Set(api.HeaderTruncated, fmt.Sprintf("%s=%d", name, c.Bytes))
+		}
 		return err
 	})
 	switch {
@@ -170,6 +186,8 @@ func (h *Resource) outputSoFar(w http.ResponseWriter, r *route.Request, t *task.
 		// Flush all bytes before the failure, so that the client's next request begins there and gets the error.
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
+	case refusal != nil:
+		return refusal
 	case errors.As(err, new(*relay.Damaged)):
 		return &api.Problem{Code: api.CodeOutputLost, Task: string(t.ID), Detail: err.Error()}
 	case stream.IsLost(err) && t.State == task.Assigned:
@@ -205,6 +223,9 @@ func (h *Resource) followOutput(w http.ResponseWriter, r *route.Request, t *task
 	now, _, _ := h.State.WatchTask(r.Context(), t.ID) // nil after an error
 	if err == nil && (now == nil || now.Result == nil || now.Result.Stream(name).Kept != sent) {
 		err = io.ErrUnexpectedEOF // the output that was sent is not that of the final attempt
+	}
+	if err == nil && now.Result.Stream(name).Truncated && !r.AcceptsPartial() {
+		err = errors.New("the output is truncated")
 	}
 	if err != nil {
 		h.Log.InfoContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)

@@ -118,7 +118,7 @@ func TestOutputsOutOfReach(t *testing.T) {
 	w.Problem(w.Do(http.MethodGet, "/v2/tasks/"+id+"/outputs", ""), http.StatusServiceUnavailable, api.CodeUnreachable)
 }
 
-func TestCutOutputsAreMarked(t *testing.T) {
+func TestAnArchiveThatLacksFilesIsServedOnlyAsAPart(t *testing.T) {
 	w := apitest.NewWorld(t)
 	id := w.Submitted(apitest.AsksForOutputs)
 	attemptID := w.Start(id)
@@ -126,7 +126,9 @@ func TestCutOutputsAreMarked(t *testing.T) {
 	r := apitest.Exited(0)
 	r.Outputs = &task.Outputs{Bytes: 4, SHA256: sha256.Sum256([]byte("some")), Truncated: true}
 	w.Finish(attemptID, r)
-	if a := w.Do(http.MethodGet, "/v2/tasks/"+string(id)+"/outputs", ""); a.Header.Get(api.HeaderTruncated) != "outputs=4" {
-		t.Errorf("got %v, want the header for truncated files", a.Header)
+	path := "/v2/tasks/" + string(id) + "/outputs"
+	w.Problem(w.Do(http.MethodGet, path, ""), http.StatusConflict, api.CodeOutputTruncated)
+	if a := w.Do(http.MethodGet, path, "", api.HeaderPartial, "true"); string(a.Body) != "some" || a.Header.Get(api.HeaderTruncated) != "outputs=4" {
+		t.Errorf("got %q and %v, want the kept part and the header for truncated files", a.Body, a.Header)
 	}
 }

@@ -29,21 +29,21 @@ func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {
 		requests         []asked
 	}{
 		"no store": {requests: []asked{
-			{members: files, output: mib},
+			{members: files, output: 64 * mib},
 			{members: files + `,"max_output":"64MiB","max_outputs":"64MiB"`, output: 64 * mib, outputs: 64 * mib},
 			{members: `,"max_output":"65MiB"`, status: 400, says: "/max_output must be at most 64MiB, because this cluster has no object store"},
 			{members: files + `,"max_outputs":"1GiB"`, status: 400, says: "their setting object_store"},
 			{members: `,"max_outputs":"1MiB"`, status: 400, says: "this task names none"},
 			{members: files + `,"max_outputs":1000`, status: 400, says: "1KiB"},
 		}},
-		"no store, and a high ceiling": {ceiling: gib, requests: []asked{{members: files, output: mib}}},
+		"no store, and a high ceiling": {ceiling: gib, requests: []asked{{members: files, output: 64 * mib}}},
 		"no store, and a low ceiling": {ceiling: 4096, requests: []asked{
 			{members: files, output: 4096, outputs: 4096},
 			{members: `,"tty":true`, output: 4096},
 		}},
 		"a store": {cluster: 100 * gib, requests: []asked{
-			{output: mib},
-			{members: files, output: mib, outputs: 100 * gib},
+			{output: 64 * mib},
+			{members: files, output: 64 * mib, outputs: 100 * gib},
 			{members: files + `,"max_output":"100GiB","max_outputs":"5GiB"`, output: 100 * gib, outputs: 5 * gib},
 			{members: `,"max_output":"5000GiB"`, status: 400, says: "/max_output must be at most 100GiB in this cluster"},
 			{members: files + `,"max_outputs":"101GiB"`, status: 400, says: "their setting max_result"},
@@ -52,7 +52,7 @@ func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {
 			{members: files + `,"max_output":"64MiB"`, output: 2 * mib, outputs: 2 * mib},
 		}},
 		"a store, and a ceiling": {cluster: 100 * gib, ceiling: 10 * mib, requests: []asked{
-			{members: files, output: mib, outputs: 10 * mib},
+			{members: files, output: 10 * mib, outputs: 10 * mib},
 			{members: files + `,"max_output":"64MiB","max_outputs":"64MiB"`, output: 10 * mib, outputs: 10 * mib},
 			{members: `,"max_output":"65MiB"`, status: 403, says: "/max_output a task of this key may keep at most 10MiB of each output stream, not 65MiB"},
 			{members: files + `,"max_outputs":"1GiB"`, status: 403, says: "10MiB of files, not 1GiB (an admin can change this with `ecsctl keys update ann --max-result`)"},

@@ -31,7 +31,7 @@ func TestV1AnswersExitCodeAndOutput(t *testing.T) {
 			t.Errorf("%s: got header %v", path, a.Header)
 		}
 		s := w.Snapshot().Task(task.ID(strings.TrimPrefix(a.Header.Get("Location"), "/v2/tasks/"))).Spec
-		if !s.DefaultCaps || s.Network != task.NetworkEgress || s.Resources.Memory != task.DefaultV1Memory || s.MaxOutput != task.V1MaxOutput || s.Timeouts.Queue != task.DefaultQueueWaiting {
+		if !s.DefaultCaps || s.Network != task.NetworkEgress || s.Resources.Memory != task.DefaultV1Memory || s.MaxOutput != task.DefaultMaxOutput || s.Timeouts.Queue != task.DefaultQueueWaiting {
 			t.Errorf("%s: got spec %+v, want the defaults of API v1", path, s)
 		}
 	}

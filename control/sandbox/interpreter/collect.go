@@ -3,6 +3,7 @@ package interpreter
 import (
 	"context"
 	"time"
+	"slices"
 	"unicode/utf8"
 
 	"ecs/proto/api"
@@ -45,9 +46,9 @@ func (c *collector) add(e Event) {
 	case Begun:
 		c.result.ExecutionCount = e.Count()
 	case Stdout:
-		c.stdout = c.keepEnd(c.stdout, e.Fields[0])
+		c.stdout = c.keepEnd(c.stdout, e.Fields[0], &c.result.StdoutTruncated)
 	case Stderr:
-		c.stderr = c.keepEnd(c.stderr, e.Fields[0])
+		c.stderr = c.keepEnd(c.stderr, e.Fields[0], &c.result.StderrTruncated)
 	case Result, Main:
 		c.addResult(e)
 	case Failure:
@@ -62,6 +63,8 @@ func (c *collector) add(e Event) {
 		c.result.TimedOut = true
 	case Omitted:
 		c.result.Truncated = true
+		c.result.StdoutTruncated = c.result.StdoutTruncated || slices.Contains(e.Fields, string(Stdout))
+		c.result.StderrTruncated = c.result.StderrTruncated || slices.Contains(e.Fields, string(Stderr))
 	}
 }
 
@@ -89,10 +92,10 @@ func (c *collector) addResult(e Event) {
 	}
 }
 
-// keepEnd appends to a stream, and drops its first characters if it becomes too long.
-func (c *collector) keepEnd(stream []byte, text string) []byte {
+// keepEnd appends to a stream, and drops its first characters if it becomes too long. It then sets truncated.
+func (c *collector) keepEnd(stream []byte, text string, truncated *bool) []byte {
 	if len(text) > api.MaxCodeOutput || !c.grow(memoryFor(text)) { // the interpreter sends much smaller pieces
-		c.result.Truncated = true
+		c.result.Truncated, *truncated = true, true
 		return stream
 	}
 	stream = append(stream, text...)
@@ -104,6 +107,6 @@ func (c *collector) keepEnd(stream []byte, text string) []byte {
 		cut++
 	}
 	c.grow(-memoryFor(string(stream[:cut])))
-	c.result.Truncated = true
+	c.result.Truncated, *truncated = true, true
 	return stream[cut:]
 }

@@ -22,7 +22,7 @@ const (
 	Main     Kind = "main"    // like Result, for the value of the last expression
 	Failure  Kind = "error"   // name, value and traceback
 	TimedOut Kind = "timeout" // the code is being interrupted
-	Omitted  Kind = "omitted" // something was too large, or this node had no memory for it
+	Omitted  Kind = "omitted" // something was too large, or this node had no memory for it and names its kind
 
 	// Restarted precedes the output of the first call after a context has lost its variables. Its field explains the loss.
 	Restarted Kind = "restarted"
@@ -122,7 +122,7 @@ func insteadOf(kind Kind) Event {
 	if kind == Failure {
 		return Failed("ErrorTooLarge", "the code has raised an error for whose text the control node has no memory at the moment")
 	}
-	return Event{Kind: Omitted}
+	return Event{Kind: Omitted, Fields: []string{string(kind)}}
 }
 
 // Failed returns a Failure event for an error that ECS reports, as opposed to an exception that the code has raised.

@@ -6,7 +6,7 @@ import base64
 import dataclasses
 from typing import Any
 
-from ._errors import CodeFailed
+from ._errors import CodeFailed, OutputTruncated
 from ._result import last_lines, printable
 
 
@@ -63,10 +63,7 @@ class CodeResult:
     def __init__(self, task: str, record: dict[str, Any]) -> None:
         self.task = task
         """The id of the sandbox."""
-        self.stdout: str = record["stdout"]
-        """The last MiB that the code has printed."""
-        self.stderr: str = record["stderr"]
-        """The last MiB that the code has written to stderr."""
+        self._record = record
         self.results = [CodeOutput(shown["data"] or {}, shown["main"]) for shown in record["results"] or ()]
         """The values that the code has shown, in their order, up to 8 MiB together."""
         error = record.get("error")
@@ -83,6 +80,16 @@ class CodeResult:
 
     def __repr__(self) -> str:
         return f"<ecs.CodeResult ok={self.ok} results={len(self.results)} truncated={self.truncated}>"
+
+    @property
+    def stdout(self) -> str:
+        """All that the code has printed. Raises OutputTruncated if only the last MiB was kept."""
+        return self._stream("stdout")
+
+    @property
+    def stderr(self) -> str:
+        """All that the code has written to stderr. Raises OutputTruncated if only the last MiB was kept."""
+        return self._stream("stderr")
 
     @property
     def ok(self) -> bool:
@@ -103,4 +110,16 @@ class CodeResult:
         verdict += f"; {self.restarted}" if self.restarted else ""
         error = CodeFailed(printable([*verdict.splitlines(), *last_lines(self.error.traceback.encode())]))
         error.task, error.result = self.task, self
+        raise error
+
+    def _stream(self, name: str) -> str:
+        kept: str = self._record[name]
+        if not self._record.get(f"{name}_truncated"):
+            return kept
+        error = OutputTruncated(
+            f"only the last part of the code's {name} was kept: write it to a file, "
+            "or use the attribute tail of this error",
+            tail=kept.encode(),
+        )
+        error.task = self.task
         raise error

@@ -197,7 +197,7 @@ class TaskOptions(TypedDict, total=False):
     priority: int
     """Among your waiting tasks, the task with the highest priority starts first."""
     max_output: Size
-    """How much of stdout and of stderr is kept, 1 MiB each by default."""
+    """How much of stdout and of stderr is kept, 64 MiB each by default."""
     max_outputs: Size
     """How many bytes of the files in `outputs` are kept."""
     retention: Duration

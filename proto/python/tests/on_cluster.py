@@ -76,10 +76,10 @@ class Tasks(Case):
 
     def test_long_output_is_complete_or_an_error(self):
         want = "".join(f"{n}\n" for n in range(1, 400_001)).encode()
-        self.assertTrue(self.client.run(IMAGE, ["seq", "400000"], max_output="4MiB").stdout == want)
+        self.assertTrue(self.client.run(IMAGE, ["seq", "400000"]).stdout == want)
         chunks = []
-        result = self.client.run(IMAGE, ["seq", "400000"], on_output=lambda chunk: chunks.append(chunk.data))
-        self.assertTrue(b"".join(chunks) == want)
+        result = self.client.run(IMAGE, ["seq", "400000"], max_output="1MiB", on_output=chunks.append)
+        self.assertTrue(b"".join(chunk.data for chunk in chunks) == want)
         with self.assertRaises(ecs.OutputTruncated) as raised:
             result.stdout
         self.assertTrue(raised.exception.data == want[:1 << 20] and raised.exception.tail.endswith(b"\n400000\n"))
@@ -172,6 +172,13 @@ class Tasks(Case):
         attempts = [task.attempt(1), task.attempt(2)]
         self.assertEqual([(each.exit_code, each.stderr) for each in attempts], [(1, b"try 1\n"), (0, b"try 2\n")])
         self.assertRaisesRegex(ValueError, "no attempt 3", task.attempt, 3)
+
+    def test_the_stdout_of_a_retried_task_is_that_of_its_last_attempt(self):
+        chunks = []
+        program = sh("echo try $ECS_ATTEMPT; [ $ECS_ATTEMPT = 2 ]")
+        result = self.client.run(IMAGE, program, retry={"program": 1, "backoff": 0.1}, on_output=chunks.append)
+        self.assertEqual(result.check().stdout, b"try 2\n")
+        self.assertEqual(b"".join(chunk.data for chunk in chunks if chunk.attempt == 2), result.stdout)
 
 
 class Batches(Case):

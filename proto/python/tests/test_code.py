@@ -25,6 +25,13 @@ class Code(Case):
         node = self.node(problem(503, "not_ready"), problem(429, "rate_limited"), DONE)
         self.assertTrue(self.client(node).find_sandbox("t1").run_code("1").ok)
 
+    def test_the_end_of_a_stream_does_not_pass_for_all_of_it(self) -> None:
+        node = self.node(answer({**RECORD, "stdout": "end", "stderr": "all", "stdout_truncated": True}))
+        result = self.client(node).find_sandbox("t1").run_code("1")
+        with self.assertRaises(ecs.OutputTruncated) as raised:
+            result.stdout
+        self.assertEqual((raised.exception.tail, result.stderr), (b"end", "all"))
+
     def test_the_client_waits_as_long_as_the_code_may_run(self) -> None:
         for text, want in {"1h": 3600, "1m30.5s": 90.5, "500ms": 0.5, ".5h": 1800, "soon": None, "1d": 86400}.items():
             self.assertEqual(seconds(text), want)

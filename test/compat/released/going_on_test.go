@@ -135,13 +135,14 @@ func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		for name, stream := range map[string]*api.Stream{api.Stdout: task.Stdout, api.Stderr: task.Stderr} {
 			if stream != nil {
-				r, err := c.client.Output(ctx, task.ID, name, api.OutputOptions{})
+				r, err := c.client.Output(ctx, task.ID, name, api.OutputOptions{Partial: true})
 				check(name+" of "+task.IdempotencyKey, r, err, stream.SHA256)
 			}
 		}
 		if task.Outputs != nil {
-			r, err := c.client.Outputs(ctx, task.ID, 0)
-			check("files of "+task.IdempotencyKey, r, err, task.Outputs.SHA256)
+			var archive bytes.Buffer
+			err := c.client.Download(ctx, &archive, &task, api.OutputsTar, api.DownloadOptions{Partial: true})
+			check("files of "+task.IdempotencyKey, io.NopCloser(&archive), err, task.Outputs.SHA256)
 		}
 	}
 }

@@ -90,6 +90,10 @@ func (a *Agent) Output(ctx context.Context, t *task.Task, name string, offset, l
 		if err != nil {
 			return err
 		}
+		written := int64(len(data))
+		if name != api.OutputsTar && t.Spec.MaxOutput > 0 {
+			data = data[:min(written, t.Spec.MaxOutput)]
+		}
 		n := min(int64(len(data)), end)
 		for offset < n {
 			piece := data[offset:min(offset+chunk, n)]
@@ -102,7 +106,7 @@ func (a *Agent) Output(ctx context.Context, t *task.Task, name string, offset, l
 			}
 		}
 		if ended || !follow || offset >= end {
-			return send(relay.Chunk{Offset: offset, End: ended, Bytes: int64(len(data))})
+			return send(relay.Chunk{Offset: offset, End: ended, Bytes: written, Truncated: written > int64(len(data))})
 		}
 		select {
 		case <-changed:

@@ -67,7 +67,7 @@ func runCodeThroughEachNode(t *testing.T, c *harness.Cluster) {
 		}
 	}
 	want(2, api.CodeRequest{Code: "echo $A", Context: "other", Language: "bash", Env: map[string]string{"A": "b"}}, "Stdout:b\n")
-	want(0, api.CodeRequest{Code: "print('é' * 3_000_000, 'end')"}, "é end\n Stderr: Results:[] Error:<nil> ExecutionCount:33 Truncated:true")
+	want(0, api.CodeRequest{Code: "print('é' * 3_000_000, 'end')"}, "é end\n Stderr: Results:[] Error:<nil> ExecutionCount:33 Truncated:true StdoutTruncated:true StderrTruncated:false")
 	want(0, api.CodeRequest{Code: "display(*range(1001)); n"}, "text/plain:30] Main:true")
 
 	want(0, api.CodeRequest{Code: "import asyncio; await asyncio.sleep(0)"}, "<nil>")
@@ -84,7 +84,7 @@ func runCodeThroughEachNode(t *testing.T, c *harness.Cluster) {
 		left, err := boxes[2].Run(t.Context(), api.ExecRequest{Command: []string{"pgrep", "python"}})
 		return err == nil && *left.ExitCode == 1
 	})
-	const told, untold = "ExecutionCount:1 Truncated:false TimedOut:false Restarted:the interpreter was restarted", "Restarted:}"
+	const told, untold = "ExecutionCount:1 Truncated:false StdoutTruncated:false StderrTruncated:false TimedOut:false Restarted:the interpreter was restarted", "Restarted:}"
 	want(2, api.CodeRequest{Code: "1"}, told)
 	want(0, api.CodeRequest{Code: "1"}, untold)
 	want(0, api.CodeRequest{Code: "true", Context: "other", Language: "bash"}, told)

@@ -51,15 +51,17 @@ func (c *Console) Done(text string) error {
 // checkedWriter wraps stdout or stderr. It remembers the first write that failed, so that a
 // command fails if its output was lost, for example on a full disk.
 type checkedWriter struct {
-	name   string
-	to     io.Writer
-	status *statusLine // nil unless the stream shares a terminal with the status line
-	failed atomic.Pointer[writeError]
+	name    string
+	to      io.Writer
+	status  *statusLine // nil unless the stream shares a terminal with the status line
+	failed  atomic.Pointer[writeError]
+	written atomic.Int64
 }
 
 // Write implements io.Writer. Its errors are *writeError.
 func (w *checkedWriter) Write(p []byte) (int, error) {
 	n, err := w.status.write(w.to, p)
+	w.written.Add(int64(n))
 	if err == nil {
 		return n, nil
 	}
@@ -78,6 +80,14 @@ func FileOf(stream io.Writer) *os.File {
 	}
 	file, _ := stream.(*os.File)
 	return file
+}
+
+// Written returns how many bytes the running command has written to a stream of its Console.
+func Written(stream io.Writer) int64 {
+	if checked, ok := stream.(*checkedWriter); ok {
+		return checked.written.Load()
+	}
+	return 0
 }
 
 func (w *checkedWriter) err() error {

@@ -16,12 +16,18 @@ const keepMore = "use --max-output to keep more (beyond 64MiB the cluster needs 
 // Rest prints what has not been printed yet of a finished task's output, or only the last
 // lines of each stream.
 func (p *Printer) Rest(ctx context.Context, t *api.Task, lines int) error {
+	p.Begin(t.LastAttempt()) // no event has announced an attempt that wrote nothing
 	for i, kept := range []*api.Stream{t.Stdout, t.Stderr} {
 		if stream := streams[i]; kept != nil && p.to[stream] != nil {
 			if err := p.restOf(ctx, t, stream, kept, lines); err != nil {
 				return err
 			}
 		}
+	}
+	if p.last != nil && !p.last.isExact() {
+		p.say("stdout has the output of an earlier attempt, and the last attempt wrote something else; "+
+			"`ecsctl logs %s` prints the right output. Redirect stdout to a file of its own, or use --all-attempts for a log", t.ID)
+		p.incomplete = true
 	}
 	return nil
 }
@@ -103,7 +109,7 @@ func (l *limited) Write(p []byte) (int, error) {
 
 // download copies the stored part of a stream to w, starting at an offset. The end offset is used only to show the progress.
 func (p *Printer) download(ctx context.Context, w io.Writer, t *api.Task, stream string, from, to int64) error {
-	o := api.DownloadOptions{Offset: from}
+	o := api.DownloadOptions{Offset: from, Partial: true} // restOf reports what is not kept
 	if !t.InStore() {
 		o.Patience = p.timeout
 	}

@@ -23,6 +23,7 @@ type LogsOptions struct {
 	Lines   int    // how many of the last lines, or AllLines
 	Attempt int    // 0: the last one
 	Follow  bool   // also all later output
+	Earlier bool   // first the output of the attempts that were retried
 }
 
 // Logs prints a task's output.
@@ -42,7 +43,13 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 			return cli.WithListHint(err, "`ecsctl tasks show "+id+"` lists them")
 		}
 	}
-	if o.Attempt == 0 && !o.Follow {
+	if o.Earlier {
+		incomplete, err := p.printEarlier(ctx, task, lines)
+		if err != nil {
+			return err
+		}
+		defer func() { p.incomplete = p.incomplete || incomplete }()
+	} else if o.Attempt == 0 && !o.Follow {
 		p.pointToEarlierOutput(task)
 	}
 	switch {
@@ -50,6 +57,7 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 		p.timeout = logsTimeout
 	case !o.Follow:
 		p.timeout = logsTimeout
+		p.Begin(task.LastAttempt())
 		return p.printSoFar(ctx, task, lines)
 	default:
 		if err := p.skipEarlierLines(ctx, task, lines); err != nil {
@@ -79,6 +87,24 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 	return nil
 }
 
+// printEarlier prints the recorded output of the attempts that were retried, and reports whether a part of it is missing.
+func (p *Printer) printEarlier(ctx context.Context, task *api.Task, lines int) (incomplete bool, err error) {
+	for _, a := range task.Attempts {
+		if a.Stdout == nil {
+			continue
+		}
+		earlier, err := task.OfAttempt(a.Number)
+		if err != nil {
+			return false, err
+		}
+		if err := p.Rest(ctx, earlier, lines); err != nil {
+			return false, err
+		}
+		incomplete = incomplete || p.incomplete
+	}
+	return incomplete, nil
+}
+
 // pointToEarlierOutput names the last attempt with output, if the task waits for a retry or has ended without one. It says
 // nothing about a program that has run, because scripts may compare that program's stderr.
 func (p *Printer) pointToEarlierOutput(task *api.Task) {
@@ -99,6 +125,9 @@ func (p *Printer) pointToEarlierOutput(task *api.Task) {
 
 // printSoFar prints the last lines that an unfinished task has written.
 func (p *Printer) printSoFar(ctx context.Context, task *api.Task, lines int) error {
+	if task.State == api.StatePending {
+		return nil
+	}
 	for _, stream := range streams {
 		if p.to[stream] == nil {
 			continue
@@ -108,6 +137,10 @@ func (p *Printer) printSoFar(ctx context.Context, task *api.Task, lines int) err
 		}
 		if task.Spec.MaxOutput > 0 && p.shown[stream] >= int64(task.Spec.MaxOutput) {
 			p.say("%s has reached the %s that the task keeps, so newer output is missing here; %s", stream, task.Spec.MaxOutput, keepMore)
+			p.incomplete = true
+		} else if p.truncated[stream] {
+			p.say("the task's node has only the first %s of %s, so newer output is missing here; try again when the task has finished",
+				cli.BytesText(p.shown[stream]), stream)
 			p.incomplete = true
 		}
 	}
@@ -152,10 +185,10 @@ const AllLines = -1
 
 // skipEarlierLines makes a printer begin with the last n lines of each stream of an unfinished task.
 func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) error {
-	if n < 0 {
+	if n < 0 || task.State == api.StatePending {
 		return nil
 	}
-	p.attempt = task.LastAttempt()
+	p.Begin(task.LastAttempt())
 	for stream := range p.to {
 		last := &lastLines{n: n}
 		if err := p.written(ctx, last, task, stream, soFar); err != nil {

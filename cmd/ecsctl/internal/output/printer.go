@@ -28,8 +28,11 @@ type Printer struct {
 	image   func(task string, p *api.ImageProgress)
 	timeout time.Duration // how long to wait for an agent that can't be reached; 0: the client's default
 
+	last *lastAttempt // nil: stdout gets the output of all attempts
+
 	attempt    int              // the attempt whose output is printed
 	shown      map[string]int64 // by stream: the offset of the next byte of that attempt
+	truncated  map[string]bool  // by stream: its node keeps only a part of what the unfinished task has written
 	incomplete bool
 	stderr     []byte // the last tailBytes of the program's stderr
 }
@@ -38,12 +41,21 @@ const tailBytes = 4 << 10
 
 var streams = []string{api.Stdout, api.Stderr}
 
-// NewPrinter returns a printer for the output of one task.
-func NewPrinter(console *cli.Console, client *api.Client) *Printer {
+// AllAttemptsUsage is the help of the flag --all-attempts.
+const AllAttemptsUsage = "print the stdout of every attempt, as for a log; by default a file or a pipe gets only that of the last one"
+
+// NewPrinter returns a printer for the output of one task. Without allAttempts, a stdout that is not a terminal ends up
+// with exactly the bytes of the last attempt, or the printer is Incomplete.
+func NewPrinter(console *cli.Console, client *api.Client, allAttempts bool) *Printer {
 	p := &Printer{client: client, say: console.Say, show: console.Status, image: console.ShowImage, shown: make(map[string]int64),
-		to: map[string]io.Writer{api.Stdout: console.Stdout, api.Stderr: console.Stderr}}
+		truncated: make(map[string]bool), to: map[string]io.Writer{api.Stdout: console.Stdout, api.Stderr: console.Stderr}}
 	if console.ShowsStatus() && cli.MayReachTerminal(console.Stdout) {
 		p.show = progress.Hidden // the output itself shows the progress
+	}
+	// If a tar has taken stdout, the program's stdout is a part of the log on stderr.
+	if !allAttempts && console.Stdout != console.Stderr && holdsBytes(console.Stdout) {
+		p.last = &lastAttempt{stdout: console.Stdout, stderr: console.Stderr}
+		p.to[api.Stdout] = p.last
 	}
 	return p
 }
@@ -51,13 +63,13 @@ func NewPrinter(console *cli.Console, client *api.Client) *Printer {
 // Collect writes what the cluster keeps of a finished task's output. missing has a sentence for
 // each stream that is not complete.
 func Collect(ctx context.Context, client *api.Client, t *api.Task, stdout, stderr io.Writer, show progress.Display) (missing []string, err error) {
-	p := NewPrinter(&cli.Console{Stdout: stdout, Stderr: stderr}, client)
+	p := NewPrinter(&cli.Console{Stdout: stdout, Stderr: stderr}, client, true)
 	p.say, p.show = func(format string, args ...any) { missing = append(missing, fmt.Sprintf(format, args...)) }, show
 	err = p.Rest(ctx, t, AllLines)
 	return missing, err
 }
 
-// Incomplete reports whether some output of the last attempt is missing.
+// Incomplete reports whether some output of the last attempt is missing, or stdout holds that of another attempt.
 func (p *Printer) Incomplete() bool { return p.incomplete }
 
 // EndOfStderr returns the end of what was printed on stderr, in which hints look for known errors.
@@ -105,6 +117,9 @@ func (p *Printer) Begin(attempt int) {
 	if attempt <= p.attempt {
 		return
 	}
+	if p.last != nil {
+		p.last.restart() // before the message, which may go to the same file
+	}
 	if p.attempt > 0 && len(p.shown) > 0 {
 		p.say("attempt %d has ended; the output of attempt %d follows", p.attempt, attempt)
 	}
@@ -138,7 +153,7 @@ const soFar = math.MaxInt64
 // off, it asks for the rest, as long as each request brings more bytes.
 func (p *Printer) written(ctx context.Context, w io.Writer, task *api.Task, stream string, to int64) error {
 	for from := int64(0); from < to; {
-		r, err := p.client.Output(ctx, task.ID, stream, api.OutputOptions{Offset: from, Patience: p.timeout})
+		r, err := p.client.Output(ctx, task.ID, stream, api.OutputOptions{Offset: from, Patience: p.timeout, Partial: true})
 		if err != nil {
 			return err
 		}
@@ -150,6 +165,7 @@ func (p *Printer) written(ctx context.Context, w io.Writer, task *api.Task, stre
 			n, err = io.Copy(w, io.LimitReader(r, to-from))
 		}
 		_ = r.Close() // it was only read
+		p.truncated[stream] = p.truncated[stream] || r.Truncated()
 		if err == nil || cli.IsWriteError(err) || n == 0 {
 			return err
 		}

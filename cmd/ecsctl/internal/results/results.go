@@ -90,7 +90,7 @@ func download(ctx context.Context, client *api.Client, task *api.Task, all []req
 	}
 	write := func(ctx context.Context, w io.Writer) error {
 		return progress.Copy(show, "receiving files", task.Outputs.Bytes, w, func(w io.Writer) error {
-			return client.Download(ctx, w, task, api.OutputsTar, api.DownloadOptions{})
+			return client.Download(ctx, w, task, api.OutputsTar, api.DownloadOptions{Partial: true}) // the caller reports what was left out
 		})
 	}
 	var err error

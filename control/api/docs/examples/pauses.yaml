@@ -27,7 +27,7 @@ pauseTask:
         delivery: at_most_once
         lease: 5m
         placement: {spread: spread}
-        max_output: 1MiB
+        max_output: 64MiB
         retention: 24h
 
 resumeTask:

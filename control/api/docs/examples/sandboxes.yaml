@@ -11,7 +11,9 @@ runCommand:
           Command: []string{"echo", "hello"},
       })
       CHECK
-      fmt.Print(*done.ExitCode, " ", done.Stdout.Data)
+      stdout, err := done.Stdout.Whole()
+      CHECK
+      fmt.Print(*done.ExitCode, " ", string(stdout))
     answer: &greeter
       name: greeter
       pid: 14
@@ -45,13 +47,15 @@ getCommand:
     go: |
       done, err := client.Sandbox(os.Getenv("TASK_ID")).Wait(ctx, "greeter")
       CHECK
-      fmt.Print(done.Stdout.Data)
+      stdout, err := done.Stdout.Whole()
+      CHECK
+      fmt.Print(string(stdout))
     answer: *greeter
 
 followCommand:
   - path: /v2/tasks/$TASK_ID/exec/greeter/output
     curl: |
-      curl --no-buffer -u "$ECS_KEY:$ECS_SECRET" \
+      curl --fail --no-buffer -u "$ECS_KEY:$ECS_SECRET" \
         "${ECS_ENDPOINT%%,*}/v2/tasks/$TASK_ID/exec/greeter/output"
     python: |
       box = client.find_sandbox(os.environ["TASK_ID"])

@@ -14,9 +14,9 @@ submitTask:
       }, api.SubmitOptions{Wait: time.Minute})
       CHECK
       fmt.Println(task.State, task.Outcome)
-      if task.Stdout != nil {
-          fmt.Print(task.Stdout.Data)
-      }
+      err = client.Download(ctx, os.Stdout, task,
+          api.Stdout, api.DownloadOptions{})
+      CHECK
     answer: &finished
       id: &task 01mayg4hrjhfs3g8jmj474n5s3
       state: finished
@@ -36,7 +36,7 @@ submitTask:
         delivery: at_least_once
         lease: 10s
         placement: {spread: spread}
-        max_output: 1MiB
+        max_output: 64MiB
         retention: 24h
   - title: Send input, set limits and keep a file
     path: /v2/tasks?wait=60s
@@ -85,7 +85,7 @@ submitTask:
         delivery: at_least_once
         lease: 10s
         placement: {spread: spread}
-        max_output: 1MiB
+        max_output: 64MiB
         labels: {from: documentation}
         retention: 24h
 
@@ -163,6 +163,9 @@ setNetwork:
 
 getOutput:
   - path: /v2/tasks/$TASK_ID/output?stream=stdout
+    curl: |
+      curl --fail -u "$ECS_KEY:$ECS_SECRET" \
+        "${ECS_ENDPOINT%%,*}/v2/tasks/$TASK_ID/output?stream=stdout"
     go: |
       out, err := client.Output(ctx, os.Getenv("TASK_ID"),
           api.Stdout, api.OutputOptions{})
@@ -174,8 +177,10 @@ getOutput:
 
 getOutputs:
   - note: 'The task was submitted with `"outputs": ["/tmp/copy"]`.'
-    path: /v2/tasks/$TASK_ID/outputs
-    save: outputs.tar
+    curl: |
+      curl --fail -u "$ECS_KEY:$ECS_SECRET" \
+        "${ECS_ENDPOINT%%,*}/v2/tasks/$TASK_ID/outputs" \
+        -o outputs.tar
     python: |
       result = client.task(os.environ["TASK_ID"]).wait()
       result.download("/tmp/copy", "copy.txt")
@@ -222,13 +227,15 @@ watchTask:
         "${ECS_ENDPOINT%%,*}/v2/tasks/$TASK_ID/events"
     python: |
       for chunk in client.task(os.environ["TASK_ID"]).follow():
-          print(chunk.stream, chunk.data)
+          print(chunk.attempt, chunk.stream, chunk.data)
     go: |
       id := os.Getenv("TASK_ID")
       for event, err := range client.Events(ctx, id, "") {
           CHECK
-          if event.Output != nil {
-              fmt.Print(event.Output.Data)
+          if o := event.Output; o != nil {
+              fmt.Println(o.Attempt, o.Stream, o.Offset, o.Data)
+          } else if s := event.Task.Stdout; s != nil && s.Truncated {
+              log.Fatal("the output is truncated")
           }
       }
     answer: |
@@ -248,6 +255,9 @@ attachTask:
       id := os.Getenv("TASK_ID")
       session := attach.New(client, id, attach.Start{})
       task, err := session.Run(ctx, func(e attach.Event) error {
+          if e.Gap != nil || e.Attempt > 1 {
+              return fmt.Errorf("output is missing, or starts again")
+          }
           _, err := os.Stdout.Write(e.Data)
           return err
       })
