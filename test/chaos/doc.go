@@ -48,6 +48,10 @@
 // the end, their disks are deleted, and then every result is read. Each fault of the registry or of the store begins
 // together with a small batch in containers, whose image is in that source and on no agent.
 //
+// Three more clients call "ecsctl run" with its stdout in a new file, at the end of an old file, and in a pipe. Half of
+// their programs fail once. A later attempt writes the same output, other output or less. What each call has printed is
+// in the run's directory "redirected".
+//
 // A fifth of the processes have GPUs, and so have half of the containers, except with -docker. The GPUs of containers
 // are loop devices, to which each program writes a mark that must still be there at its end.
 //
@@ -67,7 +71,7 @@
 // every 100 ms until one is accepted.
 //
 // With -mistake, the run succeeds if the matching check of package check finds the deliberate bug: S5 for margin, S6
-// for once, S8 for key and S4 for token. On a busy machine, margin may go undetected.
+// for once, S8 for key, S4 for token and S29 for attempts. On a busy machine, margin may go undetected.
 //
 // # What a run needs
 //

@@ -114,6 +114,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	var work sync.WaitGroup
 	detached, done := &batchWork{c: r.c}, w.accepted
 	sandboxes := &pauseWork{c: r.c}
+	redirected := &redirectedWork{c: r.c}
 	switch {
 	case r.batches:
 		done = detached.finishedItems
@@ -123,6 +124,9 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 		work.Go(func() { sandboxes.run(ctx, working, r.seed) })
 	default:
 		work.Go(func() { w.run(working, r.seed, r.containers) })
+	}
+	if r.redirects() {
+		work.Go(func() { redirected.run(ctx, working, r.seed) })
 	}
 	_, term := r.c.leader(ctx)
 	pauseFor(ctx, quietFor)
@@ -163,6 +167,8 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	}
 	if h.Settled > 0 {
 		errs = append(errs, r.afterwards(ctx, h, w))
+		runs, err := redirected.read(ctx)
+		h.Redirected, errs = runs, append(errs, err)
 	}
 	if h.Settled > 0 && !r.batches && !r.pauses {
 		r.takeAllGPUs(ctx, h)
@@ -275,7 +281,8 @@ func everything(ctx context.Context, c *api.Client) (records []check.Record, ope
 			if !page.Tasks[i].Finished() {
 				open++
 			}
-			if page.Tasks[i].Batch == "" && !page.Tasks[i].Spec.Idle { // items and sandboxes have their own checks
+			// Items, sandboxes and the tasks of ecsctl run have their own checks.
+			if t := &page.Tasks[i]; t.Batch == "" && !t.Spec.Idle && t.Spec.Labels[redirectedLabel] == "" {
 				records = append(records, recordOf(&page.Tasks[i]))
 			}
 		}
@@ -399,6 +406,9 @@ func (r *experiment) summary(h *check.History) {
 	}
 	if counts := check.WithGPUs(h); len(counts) > 0 {
 		r.say("programs with GPUs on each agent: %v", counts)
+	}
+	if len(h.Redirected) > 0 {
+		r.say("of %d calls of ecsctl run, these succeeded after a retry: %v", len(h.Redirected), check.CountRedirected(h))
 	}
 	if b := h.Backups; b != nil {
 		r.say("backups were called good %d times, and replaced %d times; %d batches were deleted from a full store",

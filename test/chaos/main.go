@@ -23,6 +23,7 @@ import (
 	"ecs/test/chaos/procs"
 	"ecs/test/chaos/wallclock"
 	"ecs/test/images"
+	"ecs/test/simulation/mistake"
 )
 
 // options describe a run.
@@ -82,7 +83,7 @@ func run(args []string) int {
 	flags.BoolVar(&o.pauses, "pauses", false, "pause and resume sandboxes instead of running single tasks, on the agents with containers alone")
 	flags.BoolVar(&o.backups, "backups", false,
 		"make backups, delete and damage them, fill the object store, and check what doctor and backup test say")
-	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
+	flags.StringVar(&o.mistake, "mistake", "", "build the programs with a deliberate `MISTAKE` that the checks must find: margin, once, key, token or attempts")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")
 	flags.IntVar(&o.floor.Tasks, "tasks", 1000, "minimum `NUMBER` of accepted tasks")
@@ -124,8 +125,11 @@ func run(args []string) int {
 // mistakes are the deliberate mistakes, each with the rules of which at least one must
 // detect it.
 var mistakes = map[string][]string{
-	"margin": {"S5"}, "once": {"S6"}, "key": {"S8"}, "token": {"S4"},
+	"margin": {"S5"}, "once": {"S6"}, "key": {"S8"}, "token": {"S4"}, "attempts": {"S29"},
 }
+
+// redirects reports whether clients call ecsctl run.
+func (o options) redirects() bool { return !o.batches && !o.pauses && o.drill == "" }
 
 // pullsImages reports whether the run has a registry, and batches of new images.
 func (o *options) pullsImages() bool {
@@ -179,6 +183,9 @@ func (o *options) settle() error {
 	}
 	if o.most > longestRun {
 		return fmt.Errorf("-most %s: want at most %s, so that a run is shorter than the jumps of its clocks", o.most, longestRun)
+	}
+	if o.redirects() {
+		o.floor.Redirected = len(redirections)
 	}
 	if o.mistake != "" {
 		o.floor = check.Floor{} // the mistake must be found whatever the amount of work
@@ -240,16 +247,15 @@ func chaos(ctx context.Context, o options) (err error) {
 		err = os.RemoveAll(dir)
 	}()
 	bin := filepath.Join(dir, "bin")
-	tags := ""
+	var changed map[string]string
 	if o.mistake != "" {
-		tags = "ecs_mistake_" + o.mistake
+		if changed, err = mistake.Sources(o.mistake); err != nil {
+			return err
+		}
 	}
 	programs := []string{"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper",
-		"ecs/cmd/ecs-init", "ecs/test/chaos"}
-	if o.backups {
-		programs = append(programs, "ecs/cmd/ecsctl")
-	}
-	if err := wallclock.Build(ctx, bin, tags, programs...); err != nil {
+		"ecs/cmd/ecs-init", "ecs/cmd/ecsctl", "ecs/test/chaos"}
+	if err := wallclock.Build(ctx, bin, changed, programs...); err != nil {
 		return fmt.Errorf("build the daemons: %w", err)
 	}
 	var engine *client.Client

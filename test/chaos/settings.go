@@ -31,8 +31,11 @@ func (n *node) prepareAPI(ca *pki.CA, issued time.Time) error {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca.CertPEM())
 	n.client, err = api.New([]string{"https://" + n.addr + ":" + httpPort}, n.c.key, n.c.secret, api.WithRoots(roots), api.WithPatience(0))
-	return errors.Join(err, os.WriteFile(n.apiCert(), append(cert, key...), 0o600))
+	return errors.Join(err, os.WriteFile(n.apiCert(), append(cert, key...), 0o600), os.WriteFile(n.c.apiCA(), ca.CertPEM(), 0o600))
 }
+
+// apiCA returns the file of the certificate that clients of the API trust.
+func (c *cluster) apiCA() string { return filepath.Join(c.dir, "api-ca.crt") }
 
 // write writes the node's settings, which begin with those of the packages.
 func (n *node) write() error {

@@ -47,6 +47,7 @@
 //   - S27: Whenever doctor calls the backups good, the newest one is in the store unchanged. Whenever "backup test"
 //     calls a backup good, it can be restored.
 //   - S28: A program has as many GPUs as its task has asked for, and no two programs have one GPU at the same time.
+//   - S29: If ecsctl run exits with 0, the file or pipe on its stdout has got exactly the output of the last attempt.
 //
 // # Liveness
 //

@@ -151,6 +151,8 @@ type History struct {
 	Finals map[string][]Record
 	// Fetches are the output streams that were read, most of them after the faults.
 	Fetches []Fetch
+	// Redirected are the calls of ecsctl run.
+	Redirected []Redirected
 	// Store is nil if the cluster had no object store.
 	Store *Store
 	// Backups is nil if the cluster made none.
@@ -199,6 +201,7 @@ type Floor struct {
 	Replaced             int // attempts on lost agents that could be checked for L3
 	Snapshots            int // of each control node
 	Fetches              int
+	Redirected           int // kinds of stdout with which ecsctl run has succeeded after a retry
 	Found                int // damages that a control node found
 	Stored, Copied       int // results that their agent uploaded, and those that it gave up on and the leader copied
 	Resumed              int // losses after which submissions were accepted again
@@ -248,6 +251,7 @@ func All(h *History, floor Floor) []Violation {
 	r.records(h)
 	r.refused(h)
 	r.fetched(h)
+	r.redirected(h, floor)
 	r.stored(h, floor)
 	r.backups(h)
 	r.batches(h)

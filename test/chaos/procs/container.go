@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -49,7 +50,7 @@ func (c *container) Start(context.Context) error {
 	if c.dead {
 		return errors.New("killed before its start")
 	}
-	if len(c.request.Spec.Command) == 0 || c.request.Spec.Command[0] != "beat" {
+	if command := c.request.Spec.Command; len(command) == 0 || command[0] != "beat" && !slices.Contains(Retried, command[0]) {
 		return &runtime.Failure{Outcome: "start_failed", Reason: "no such command"}
 	}
 	c.end = max(c.end, c.request.Deadline())
@@ -138,21 +139,39 @@ func (c *container) ended(ctx context.Context) error {
 	}
 }
 
+// outputEvery is how often the output of a running program is passed on.
+const outputEvery = 100 * time.Millisecond
+
+// copyOutput passes on the output that the program has written since the last call.
+func (c *container) copyOutput() error {
+	f, err := os.Open(filepath.Join(c.dir, "out"))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err := f.Seek(c.from, io.SeekStart); err != nil {
+		return err
+	}
+	n, err := io.Copy(c.request.Output.Stdout, f)
+	c.from += n
+	return err
+}
+
 // Wait implements runtime.Container.
 func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
-	if err := c.ended(ctx); err != nil {
-		return runtime.Exit{}, err
-	}
-	f, err := os.Open(filepath.Join(c.dir, "out"))
-	if err == nil {
-		defer f.Close()
-		_, err = f.Seek(c.from, io.SeekStart)
-		if err == nil {
-			_, err = io.Copy(c.request.Output.Stdout, f)
+	for running := true; running; {
+		soon, cancel := context.WithTimeout(ctx, outputEvery)
+		err := c.ended(soon)
+		cancel()
+		running = errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+		if err != nil && !running {
+			return runtime.Exit{}, err
 		}
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return runtime.Exit{}, fmt.Errorf("read its output: %w", err)
+		if err := c.copyOutput(); err != nil {
+			return runtime.Exit{}, fmt.Errorf("read its output: %w", err)
+		}
 	}
 	var said Exit
 	text, err := os.ReadFile(filepath.Join(c.dir, "exit"))

@@ -31,11 +31,12 @@ type world struct {
 	r       *Runtime
 	dir     string
 	witness string
+	attempt task.AttemptID // that start starts
 }
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{T: t, dir: t.TempDir(), witness: t.TempDir()}
+	w := &world{T: t, dir: t.TempDir(), witness: t.TempDir(), attempt: tok}
 	w.engine()
 	return w
 }
@@ -54,7 +55,7 @@ var tok = task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}
 func (w *world) start(lease time.Duration, out *bytes.Buffer, command ...string) runtime.Container {
 	w.Helper()
 	end := daemon.Boottime() + lease
-	c, err := w.r.Create(w.Context(), runtime.StartRequest{AttemptID: tok, Spec: task.Spec{Command: command}, Output: runtime.Sink{Stdout: out, Stderr: out},
+	c, err := w.r.Create(w.Context(), runtime.StartRequest{AttemptID: w.attempt, Spec: task.Spec{Command: command}, Output: runtime.Sink{Stdout: out, Stderr: out},
 		Deadline: func() time.Duration { return end }})
 	if err == nil {
 		err = c.Start(w.Context())
@@ -77,6 +78,20 @@ func (w *world) wait(c runtime.Container) runtime.Exit {
 		w.Fatal(err)
 	}
 	return e
+}
+
+func TestARetriedProgramFailsOnlyInItsFirstAttempt(t *testing.T) {
+	for _, program := range Retried {
+		for attempt, code := range map[int]int{1: 3, 2: 0} {
+			w := newWorld(t)
+			w.attempt.Attempt = attempt
+			var out bytes.Buffer
+			e := w.wait(w.start(time.Minute, &out, program, "300ms", "3", "1000"))
+			if e.Code != code || !bytes.Equal(out.Bytes(), AttemptOutput(program, attempt, 1000)) {
+				t.Errorf("attempt %d of %s: got %+v and %d bytes", attempt, program, e, out.Len())
+			}
+		}
+	}
 }
 
 func TestAProgramTellsOfItsLifeAndItsEnd(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -18,6 +19,10 @@ import (
 // outer fence acts a second before the end of the lease and may take two. The leader's
 // margin after the lease covers that.
 const Late = "late"
+
+// Retried are the programs besides beat. They take its arguments, but write half of their output at their start, and
+// only their first attempt exits with CODE. AttemptOutput says how they differ.
+var Retried = []string{"repeat", "differ", "shrink"}
 
 // endsLate is how long after the end of its lease such a program ends: just within the
 // margin.
@@ -58,6 +63,16 @@ func Run(dir string) error {
 	if late {
 		ahead = -endsLate
 	}
+	output, early := AttemptOutput(o.Command[0], o.Attempt, size), 0
+	if slices.Contains(Retried, o.Command[0]) {
+		early = len(output) / 2
+		if o.Attempt > 1 {
+			code = 0
+		}
+		if err := appendOutput(dir, output[:early]); err != nil {
+			return err
+		}
+	}
 	began, wall := daemon.Boottime(), time.Now()
 	end := Exit{Code: code, Began: wall}
 	for {
@@ -85,7 +100,7 @@ func Run(dir string) error {
 		time.Sleep(min(beatEvery, length-(now-began)))
 	}
 	end.Run = daemon.Boottime() - began
-	if err := os.WriteFile(filepath.Join(dir, "out"), Output(size), 0o600); err != nil {
+	if err := appendOutput(dir, output[early:]); err != nil {
 		return err
 	}
 	said, err := json.Marshal(end)
@@ -94,6 +109,15 @@ func Run(dir string) error {
 	}
 	tmp := filepath.Join(dir, "exit.tmp")
 	return errors.Join(os.WriteFile(tmp, said, 0o600), os.Rename(tmp, filepath.Join(dir, "exit")))
+}
+
+func appendOutput(dir string, data []byte) error {
+	out, err := os.OpenFile(filepath.Join(dir, "out"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = out.Write(data)
+	return errors.Join(err, out.Close())
 }
 
 // witnessName returns the file for this process's heartbeats. Each process has its own
@@ -114,7 +138,18 @@ func Parse(command []string) (length time.Duration, code, size int, late bool, e
 	return length, code, size, len(command) == 5, errors.Join(err, err2, err3)
 }
 
-// Output returns the output of a program.
+// AttemptOutput returns what an attempt of a program writes.
+func AttemptOutput(program string, attempt, size int) []byte {
+	switch program {
+	case "differ":
+		return append(fmt.Appendln(nil, "attempt", attempt), Output(size)...)
+	case "shrink":
+		return Output(size / attempt)
+	}
+	return Output(size)
+}
+
+// Output returns the output of the program beat.
 func Output(size int) []byte {
 	b := make([]byte, size)
 	for i := range b {

@@ -17,6 +17,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,9 +35,9 @@ const (
 	directive = "//go:linkname runtimeNow\n"
 )
 
-// Build builds main packages with some build tags into the directory bin, so that they follow a
-// Clock.
-func Build(ctx context.Context, bin, tags string, packages ...string) error {
+// Build builds main packages into the directory bin, so that they follow a Clock. The map sources has
+// texts that replace source files, by the files' paths.
+func Build(ctx context.Context, bin string, sources map[string]string, packages ...string) error {
 	dir, err := os.MkdirTemp(filepath.Dir(bin), "wallclock")
 	if err != nil {
 		return err
@@ -47,19 +48,20 @@ func Build(ctx context.Context, bin, tags string, packages ...string) error {
 	if err != nil {
 		return fmt.Errorf("change package time: %w", err)
 	}
-	sources, err := goTool(ctx, slices.Concat([]string{"list", "-f", "{{.Dir}}"}, packages)...)
+	dirs, err := goTool(ctx, slices.Concat([]string{"list", "-f", "{{.Dir}}"}, packages)...)
 	if err != nil {
 		return err
 	}
-	imports := make(map[string]string)
-	for source := range strings.Lines(sources) {
-		imports[filepath.Join(strings.TrimSpace(source), "chaos_clock.go")] = fmt.Sprintf("package main\n\nimport _ %q\n", shiftedPackage)
+	texts := make(map[string]string)
+	maps.Copy(texts, sources)
+	for main := range strings.Lines(dirs) {
+		texts[filepath.Join(strings.TrimSpace(main), "chaos_clock.go")] = fmt.Sprintf("package main\n\nimport _ %q\n", shiftedPackage)
 	}
-	overlay, err := b.overlay(imports)
+	overlay, err := b.overlay(texts)
 	if err != nil {
 		return err
 	}
-	flags := []string{"-trimpath", "-buildvcs=false", "-tags", tags, overlay}
+	flags := []string{"-trimpath", "-buildvcs=false", overlay}
 	archives, err := goTool(ctx, slices.Concat([]string{"list", "-deps", "-export", "-f", "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}"}, flags, packages)...)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 func TestOnlyTheWallClockOfARunningProgramJumps(t *testing.T) {
 	dir := t.TempDir()
 	bin, clock := filepath.Join(dir, "bin"), Clock(filepath.Join(dir, "clock"))
-	if err := Build(t.Context(), bin, "", "./testdata/tell"); err != nil {
+	if err := Build(t.Context(), bin, nil, "./testdata/tell"); err != nil {
 		t.Fatal(err)
 	}
 	tell := exec.Command(filepath.Join(bin, "tell"))

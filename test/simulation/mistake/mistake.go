@@ -33,6 +33,8 @@ var mistakes = map[string][]edit{
 	"early-gpus": {{"agent/runner/gpus.go", "case r.container.hasEnded():", "case true:"}},
 	// The periodic cleanup does not free the GPUs of the containers that it removes.
 	"kept-gpus": {{"agent/sweeper.go", "a.gpus.Release(id)", "_ = id"}},
+	// ecsctl prints the output of every attempt into a file or a pipe.
+	"attempts": {{"cmd/ecsctl/internal/output/printer.go", "if !allAttempts && ", "if false && "}},
 	// Reports are accepted with the ID of an earlier attempt, and from any node.
 	"token": {
 		{"control/state/change.go", "live == nil || live.AttemptID(t.ID) != id {", "live == nil {"},
@@ -40,24 +42,39 @@ var mistakes = map[string][]edit{
 	},
 }
 
-// Overlay writes the files of the named mistake into dir, and returns the path to pass to
-// the flag -overlay. It fails if the source no longer contains a text that it must replace.
-// The working directory must be inside the module.
-func Overlay(name, dir string) (string, error) {
+// Sources returns the changed texts of the named mistake, by the paths of their files. It fails if the
+// source no longer contains a text that it must replace. The working directory must be inside the module.
+func Sources(name string) (map[string]string, error) {
 	edits, known := mistakes[name]
 	if !known {
-		return "", fmt.Errorf("there is no deliberate mistake %q", name)
+		return nil, fmt.Errorf("there is no deliberate mistake %q", name)
 	}
 	goMod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
-		return "", fmt.Errorf("find the root of the module: %w", err)
+		return nil, fmt.Errorf("find the root of the module: %w", err)
 	}
 	root := filepath.Dir(strings.TrimSpace(string(goMod)))
+	sources := map[string]string{}
+	for _, e := range edits {
+		path := filepath.Join(root, e.path)
+		if sources[path], err = e.apply(path); err != nil {
+			return nil, fmt.Errorf("seed the mistake %q: %w", name, err)
+		}
+	}
+	return sources, nil
+}
+
+// Overlay writes the Sources of the named mistake into dir, and returns the path to pass to the flag -overlay.
+func Overlay(name, dir string) (string, error) {
+	sources, err := Sources(name)
+	if err != nil {
+		return "", err
+	}
 	replace := map[string]string{}
-	for i, e := range edits {
-		original, changed := filepath.Join(root, e.path), filepath.Join(dir, fmt.Sprintf("mistake-%s-%d.go", name, i))
-		if err := e.apply(original, changed); err != nil {
-			return "", fmt.Errorf("seed the mistake %q: %w", name, err)
+	for original, text := range sources {
+		changed := filepath.Join(dir, fmt.Sprintf("mistake-%s-%d.go", name, len(replace)))
+		if err := os.WriteFile(changed, []byte(text), 0o644); err != nil {
+			return "", err
 		}
 		replace[original] = changed
 	}
@@ -69,13 +86,13 @@ func Overlay(name, dir string) (string, error) {
 	return path, os.WriteFile(path, overlay, 0o644)
 }
 
-func (e edit) apply(original, changed string) error {
+func (e edit) apply(original string) (string, error) {
 	source, err := os.ReadFile(original)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if n := strings.Count(string(source), e.correct); n != 1 {
-		return fmt.Errorf("%s contains %q %d times, want once: adapt the edit in test/simulation/mistake to the changed source", e.path, e.correct, n)
+		return "", fmt.Errorf("%s contains %q %d times, want once: adapt the edit in test/simulation/mistake to the changed source", e.path, e.correct, n)
 	}
-	return os.WriteFile(changed, []byte(strings.Replace(string(source), e.correct, e.wrong, 1)), 0o644)
+	return strings.Replace(string(source), e.correct, e.wrong, 1), nil
 }

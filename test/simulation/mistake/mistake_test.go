@@ -23,7 +23,7 @@ func TestAMissingOrAmbiguousTextIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"missing", "twice"} {
-		if err := (edit{path: "a.go", correct: text}).apply(original, original+".changed"); err == nil || !strings.Contains(err.Error(), "want once") {
+		if _, err := (edit{path: "a.go", correct: text}).apply(original); err == nil || !strings.Contains(err.Error(), "want once") {
 			t.Errorf("%s: got %v, want an error that asks for one occurrence", text, err)
 		}
 	}
