@@ -26,6 +26,7 @@ const (
 	HostNotListed          HostRefusal = "not_listed"
 	HostUnnamed            HostRefusal = "no_name"              // a connection to port 80 or 443 did not say which name it wants
 	HostDenied             HostRefusal = "denied_address"       // the node lets no task reach the host's address
+	HostLocal              HostRefusal = "local_address"        // no setting opens the address, such as the node's own
 	HostTooManyConnections HostRefusal = "too_many_connections" // the task or its owner has too many on the node
 	HostBadRequest         HostRefusal = "bad_request"          // an HTTP request was malformed, or could have revealed a secret
 

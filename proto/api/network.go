@@ -11,6 +11,7 @@ const (
 	RefusedNotListed          = "not_listed"
 	RefusedNoName             = "no_name"              // a connection to port 80 or 443 did not say which name it wants
 	RefusedDeniedAddress      = "denied_address"       // the node lets no task reach the host's address
+	RefusedLocalAddress       = "local_address"        // no setting opens the address, such as the node's own
 	RefusedTooManyConnections = "too_many_connections" // the task or its owner has too many on the node
 	RefusedBadRequest         = "bad_request"          // an HTTP request was malformed, or could have revealed a secret
 

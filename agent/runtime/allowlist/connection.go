@@ -1,6 +1,7 @@
 package allowlist
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,13 +100,11 @@ func (c *connection) sendTLS(ctx context.Context) (err error) {
 // There is one exception, because browsers open connections in advance and may never use them. If noRequest is true and
 // the IP address belongs to an allowed host, refuseUnnamed records nothing and returns io.EOF.
 func (c *connection) refuseUnnamed(noRequest bool) error {
-	switch {
-	case noRequest && c.dnsCache.nameOf(c.to) != "":
+	if noRequest && c.dnsCache.nameOf(c.to) != "" {
 		return io.EOF
-	case !c.service.cfg.Permits(c.to.Addr()):
-		return c.policy.refuse(c.to.String(), task.HostDenied)
 	}
-	return c.policy.refuse(c.to.String(), task.HostUnnamed)
+	reason := c.service.cfg.Refusal(c.to.Addr())
+	return c.policy.refuse(c.to.String(), cmp.Or(reason, task.HostUnnamed))
 }
 
 // sendHTTP forwards plain HTTP requests. It checks the host of every request against the allowlist, because one address

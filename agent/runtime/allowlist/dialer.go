@@ -139,8 +139,8 @@ func (d *dialer) dial(ctx context.Context, programConn *side, t target, limit ti
 	if err := d.service.limiters.awaitDial(ctx, d.owner, t.at); err != nil {
 		return nil, err
 	}
-	if !d.service.cfg.Permits(t.at.Addr()) {
-		return nil, d.policy.refuse(t.String(), task.HostDenied)
+	if reason := d.service.cfg.Refusal(t.at.Addr()); reason != "" {
+		return nil, d.policy.refuse(t.String(), reason)
 	}
 	if !t.allowedBy(d.policy.current()) {
 		return nil, d.policy.refuse(t.String(), task.HostNotListed)

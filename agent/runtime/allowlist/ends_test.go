@@ -79,9 +79,9 @@ func TestAnAddressKeepsItsServerWhenNamesMoveOrShareIt(t *testing.T) {
 	b := w.task("good.test:22", "*.pages.test")
 	old := netip.MustParseAddr(b.lookUp("good.test"))
 	for i := range 10 {
-		b.dialer.dnsCache.store(fmt.Sprintf("p%d.pages.test", i), lookupResult{[]netip.Addr{old}, time.Now(), nil})
+		b.dialer.dnsCache.store(fmt.Sprintf("p%d.pages.test", i), lookupResult{addresses: []netip.Addr{old}, at: time.Now()})
 	}
-	b.dialer.dnsCache.store("good.test", lookupResult{[]netip.Addr{old.Next()}, time.Now(), nil})
+	b.dialer.dnsCache.store("good.test", lookupResult{addresses: []netip.Addr{old.Next()}, at: time.Now()})
 	b.dial("203.0.113.1:22")
 	w.accept()
 	w.wantDials("203.0.113.1:22")

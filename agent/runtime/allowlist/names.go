@@ -48,6 +48,8 @@ type lookupResult struct {
 	addresses []netip.Addr
 	at        time.Time
 	err       error
+	// refusal says why the name has no addresses, if it has none although err is nil.
+	refusal task.HostRefusal
 }
 
 func (r lookupResult) isStale() bool {
@@ -73,16 +75,15 @@ func (n *dnsCache) resolve(ctx context.Context, name string) ([]netip.Addr, erro
 	known := n.cached(name)
 	if known.isStale() {
 		end := n.policy.trackPending(name, task.HostDNSFailed)
-		addresses, err := n.lookUp(ctx, name)
-		end(err)
+		known = n.lookUp(ctx, name)
+		end(known.err)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		known = lookupResult{addresses, time.Now(), err}
 	}
 	n.store(name, known)
 	if known.err == nil && len(known.addresses) == 0 {
-		return nil, n.policy.refuse(name, task.HostDenied)
+		return nil, n.policy.refuse(name, known.refusal)
 	}
 	return known.addresses, known.err
 }
@@ -96,18 +97,22 @@ func (n *dnsCache) cached(name string) lookupResult {
 	return known
 }
 
-func (n *dnsCache) lookUp(ctx context.Context, name string) (permitted []netip.Addr, err error) {
+func (n *dnsCache) lookUp(ctx context.Context, name string) lookupResult {
 	ctx, cancel := lookupContext(ctx)
 	defer cancel()
 	// The final dot keeps the resolver from appending a search domain.
 	all, err := n.cfg.Resolver.LookupNetIP(ctx, "ip4", name+".")
+	found := lookupResult{at: time.Now(), err: err, refusal: task.HostDenied}
 	for _, addr := range all {
 		addr = addr.Unmap()
-		if addr.Is4() && len(permitted) < maxAddressesOfName && n.cfg.Permits(addr) {
-			permitted = append(permitted, addr)
+		reason := n.cfg.Refusal(addr)
+		if reason != "" {
+			found.refusal = reason
+		} else if addr.Is4() && len(found.addresses) < maxAddressesOfName {
+			found.addresses = append(found.addresses, addr)
 		}
 	}
-	return permitted, err
+	return found
 }
 
 func (n *dnsCache) store(name string, r lookupResult) {
@@ -157,11 +162,11 @@ func (n *dnsCache) refill(ctx context.Context) {
 		lookups.SetLimit(4)
 		for _, name := range n.policy.current().NamesBeyondWeb() {
 			lookups.Go(func() error {
-				addresses, err := n.lookUp(ctx, name)
-				if err == nil {
-					n.store(name, lookupResult{addresses, time.Now(), nil})
+				found := n.lookUp(ctx, name)
+				if found.err == nil {
+					n.store(name, found)
 				}
-				return err
+				return found.err
 			})
 		}
 		// Errors are ignored, because a failed lookup is repeated when the program asks for the name.

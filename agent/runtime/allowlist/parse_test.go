@@ -134,7 +134,7 @@ func FuzzQuery(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, query []byte) {
 		z := &fakeResolver{}
-		p := NewService(Config{Resolver: z, Permits: testGuard.Permits}).Serve(nil, "team", State{Allowed: []string{"good.test"}}, nil)
+		p := NewService(Config{Resolver: z, Refusal: testRefusal}).Serve(nil, "team", State{Allowed: []string{"good.test"}}, nil)
 		defer p.Close()
 		answer := p.nameServer.respond(t.Context(), query, maxDatagram)
 		if asked := z.questions(); asked != "" && asked != "good.test." || len(answer) > maxDatagram || answer != nil && new(dns.Message).Unpack(answer) != nil {

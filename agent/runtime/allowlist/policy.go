@@ -185,6 +185,8 @@ func (e refusedError) Error() string {
 	switch e.reason {
 	case task.HostDenied:
 		return e.host + " leads to an address that this node lets no task reach"
+	case task.HostLocal:
+		return e.host + " leads to the task's own machine or a link-local address, which tasks never reach"
 	case task.HostTooManyConnections:
 		return "the task has too many connections and requests at once"
 	}

@@ -132,6 +132,17 @@ func TestDeniedAddressesAreNeverDialed(t *testing.T) {
 	b.wantRefused("metadata.test denied_address", "10.0.0.1:5432 denied_address")
 }
 
+func TestTheOwnMachineHasItsOwnReason(t *testing.T) {
+	w := newWorld(t)
+	b := w.task("own.test", ownMachine+":5432")
+	if got := b.lookUp("own.test"); got != "no such host" {
+		t.Errorf("got the address %q", got)
+	}
+	b.wantNoConnection(ownMachine + ":5432")
+	w.wantDials()
+	b.wantRefused("own.test local_address", ownMachine+":5432 local_address")
+}
+
 func TestAServerMaySpeakFirstAndEachSideMayEndAlone(t *testing.T) {
 	w := newWorld(t)
 	b := w.task("failover.test:22")

@@ -21,6 +21,7 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/agent/runtime/allowlist/authority"
+	"ecs/internal/task"
 )
 
 // Resolver looks up names. It is implemented by *net.Resolver.
@@ -64,9 +65,9 @@ type Config struct {
 	Resolver Resolver
 	// Hostname is the host name of the containers. It resolves to 127.0.0.1.
 	Hostname string
-	// Permits reports whether the node's own network rules allow tasks to reach an address. These rules apply in
-	// addition to each task's allowlist. Permits is called right before each dial.
-	Permits func(netip.Addr) bool
+	// Refusal returns why the node's own network rules keep tasks from an address, or "" if they do not. These rules
+	// apply in addition to each task's allowlist. Refusal is called right before each dial.
+	Refusal func(netip.Addr) task.HostRefusal
 	// Roots holds the root certificates for verifying an HTTPS server before the agent adds a task's secret headers to
 	// requests for that server. It is nil if this node is configured not to add headers.
 	Roots   *authority.Roots

@@ -19,6 +19,7 @@ import (
 
 	"ecs/agent/runtime/nsthread"
 	"ecs/internal/netguard"
+	"ecs/internal/task"
 )
 
 const patience = 30 * time.Second
@@ -39,6 +40,7 @@ type fakeResolver struct {
 }
 
 var addressesOf = map[string]string{"good.test.": "203.0.113.1", "other.test.": "203.0.113.1", "a.b.wild.test.": "203.0.113.2",
+	"own.test.":      ownMachine,
 	"metadata.test.": "169.254.169.254", "mixed.test.": "10.0.0.1 127.0.0.1 203.0.113.3", "failover.test.": "203.0.113.99 203.0.113.4"}
 
 func (z *fakeResolver) note(name string) {
@@ -82,6 +84,19 @@ func (z *fakeResolver) LookupTXT(_ context.Context, name string) ([]string, erro
 }
 
 var testGuard = netguard.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}}
+
+// ownMachine is the address of the machine in these tests.
+const ownMachine = "203.0.113.250"
+
+func testRefusal(addr netip.Addr) task.HostRefusal {
+	switch {
+	case addr.String() == ownMachine:
+		return task.HostLocal
+	case !testGuard.Permits(addr):
+		return task.HostDenied
+	}
+	return ""
+}
 
 // world is a test fixture with an allowlist Service and a fake internet. Every connection that the Service dials
 // arrives at one listener, which plays all remote hosts and has its own network namespace.
@@ -127,7 +142,7 @@ func newWorld(t testing.TB) *world {
 	w.server = must(inside(outside, func() (*net.TCPListener, error) {
 		return net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	}))
-	w.service = NewService(Config{Resolver: w.fakeResolver, Permits: testGuard.Permits})
+	w.service = NewService(Config{Resolver: w.fakeResolver, Refusal: testRefusal})
 	w.service.dial = func(ctx context.Context, d *net.Dialer, to netip.AddrPort) (*net.TCPConn, error) {
 		w.dialMu.Lock()
 		w.dialed = append(w.dialed, to.String())

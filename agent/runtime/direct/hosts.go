@@ -31,7 +31,7 @@ func newAllowlists(cfg Config) *allowlists {
 	roots := authority.LoadRoots(cfg.HostsCA)
 	return &allowlists{hasRoots: roots != nil,
 		service: allowlist.NewService(allowlist.Config{Resolver: allowlist.NewResolver(cfg.HostsDNS),
-			Hostname: container.Hostname, Permits: guard.Permits, Roots: roots, Metrics: cfg.Metrics})}
+			Hostname: container.Hostname, Refusal: guard.Refusal, Roots: roots, Metrics: cfg.Metrics})}
 }
 
 // describe sets e.Hosts to whether this node can limit a task's network access to an allowlist of hosts. If the node

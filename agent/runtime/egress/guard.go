@@ -11,7 +11,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"ecs/internal/cloudaddr"
 	"ecs/internal/netguard"
+	"ecs/internal/task"
 )
 
 // addressesMaxAge is how long a Guard relies on what it knows of the machine's addresses.
@@ -28,15 +30,22 @@ type Guard struct {
 	rules   netguard.Rules
 }
 
-// Permits reports whether a task may reach an address. It permits none while it can't read the machine's addresses.
-func (g *Guard) Permits(addr netip.Addr) bool {
+// Refusal returns why a task may not reach an address, or "" if it may. It refuses all addresses while it can't read
+// those of the machine.
+func (g *Guard) Refusal(addr netip.Addr) task.HostRefusal {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if time.Since(g.checked) > addressesMaxAge && g.refresh() != nil {
-		return false
+		return task.HostDenied
 	}
 	isLocal := slices.ContainsFunc(g.local, func(n netip.Prefix) bool { return n.Contains(addr) })
-	return addr.IsGlobalUnicast() && !isLocal && g.rules.Permits(addr)
+	switch {
+	case isLocal, cloudaddr.Contains(addr):
+		return task.HostLocal
+	case !addr.IsGlobalUnicast(), !g.rules.Permits(addr):
+		return task.HostDenied
+	}
+	return ""
 }
 
 func (g *Guard) refresh() error {

@@ -15,6 +15,7 @@ import (
 
 	"ecs/agent/runtime/nsthread"
 	"ecs/internal/netguard"
+	"ecs/internal/task"
 )
 
 // The guard is only asked, in a namespace that plays the machine. Nothing is sent.
@@ -29,9 +30,14 @@ func TestGuardKeepsListsAwayFromTheMachineAndItsNetworks(t *testing.T) {
 			t.Error(err)
 		}
 		g := &Guard{Policy: policy}
+		for _, own := range []string{"127.0.0.1", "10.1.0.5"} {
+			if got := g.Refusal(netip.MustParseAddr(own)); got != task.HostLocal {
+				t.Errorf("got %q for the machine's own address %s", got, own)
+			}
+		}
 		for want, all := range map[bool]string{true: permitted, false: never + refused} {
 			for text := range strings.FieldsSeq(all) {
-				if g.Permits(netip.MustParseAddr(text)) != want {
+				if got := g.Refusal(netip.MustParseAddr(text)) == ""; got != want {
 					t.Errorf("deny %q, private %q: %s is permitted: %v", deny, private, text, !want)
 				}
 			}

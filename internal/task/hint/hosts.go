@@ -48,6 +48,8 @@ func forRefusal(reason string, hosts []string) Lack {
 		return Lack{Hint{why, "adding " + AllowFlags(named), field}, HostEntries, named}
 	case api.RefusedDeniedAddress:
 		remedy = "a public host, or ask an operator about the agents' settings egress_allow and egress_deny"
+	case api.RefusedLocalAddress:
+		remedy = "a server on another machine"
 	case api.RefusedTooManyConnections:
 		remedy = "to open fewer connections at a time, and to reuse them"
 	case api.RefusedBadRequest:
@@ -81,6 +83,8 @@ func refusedBecause(reason string) string {
 		return "the program sent no host name by HTTP or TLS, and the allowlist lacks the address"
 	case api.RefusedDeniedAddress:
 		return "the node denies the address, whatever the allowlist says"
+	case api.RefusedLocalAddress:
+		return "tasks never reach their own machine, its containers, link-local addresses or a cloud's metadata server"
 	case api.RefusedTooManyConnections:
 		return "it or its owner had too many connections on the node"
 	case api.RefusedBadRequest:

@@ -15,7 +15,7 @@ func TestEachRefusalHasItsOwnRemedy(t *testing.T) {
 		api.RefusedDeniedAddress: "egress_allow", api.RefusedTooManyConnections: "fewer connections", "of a later version": "another host",
 		api.RefusedNoSecret: "ecsctl secrets ls", api.RefusedNotTrusted: "/.ecs/ca.pem", api.RefusedBadCertificate: "hosts_ca_file",
 		api.RefusedNoSuchHost: "spelling", api.RefusedDNSFailed: "hosts_dns", api.RefusedByHost: "the port",
-		api.RefusedTimedOut: "firewall", api.RefusedUnreachable: "firewall",
+		api.RefusedTimedOut: "firewall", api.RefusedUnreachable: "firewall", api.RefusedLocalAddress: "another machine",
 	} {
 		failed := &api.Task{Outcome: api.OutcomeExited, ExitCode: new(6), Spec: api.Spec{Network: "hosts"},
 			RefusedHosts: []api.RefusedHost{{Host: "a.test:22", Reason: reason}}}

@@ -23,13 +23,14 @@ class RefusedHost:
     Five reasons are for allowed hosts. "no_such_host" means that the name has no IPv4 address, and "dns_failed" that
     the name server has failed. "connection_refused", "timed_out" and "unreachable" say why the node could not connect.
     "bad_request" means that the node refused an HTTP request that was malformed, or could have revealed a secret.
+    "local_address" means that the host is the task's own machine or has a link-local address, which no setting opens.
     """
 
     host: str
     reason: Literal[
         "not_listed", "no_name", "denied_address", "too_many_connections", "no_secret", "not_trusted",
         "bad_certificate", "no_such_host", "dns_failed", "connection_refused", "timed_out", "unreachable",
-        "bad_request",
+        "bad_request", "local_address",
     ]
     last_at: str
 
