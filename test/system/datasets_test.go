@@ -24,8 +24,8 @@ import (
 	"ecs/test/images"
 )
 
-// dataStage is a cluster whose agents a1 and a2 have the data sets ref and flaky for the team genomics. a1 starts
-// containers directly, and a2 through Docker Engine. a3 has no data sets.
+// dataStage is a cluster whose agents a1 and a2 have the data sets ref, flaky and live for the team genomics. a1
+// starts containers directly, and a2 through Docker Engine. a3 has no data sets.
 type dataStage struct {
 	*cluster // It has a key of the team.
 	admin    *cluster
@@ -42,10 +42,12 @@ func TestDatasets(t *testing.T) {
 	s.write(t, "v1/tool", "#!/bin/sh\necho executed\n")
 	s.write(t, "v1/large", strings.Repeat(rand.Text(), 1<<20))
 	s.write(t, "flaky/version", "flaky\n")
+	s.write(t, "live/version", "0\n")
 	s.mount(t, "v1/part one", "tmpfs", "")
 	s.write(t, "v1/part one/inner", "below\n")
 	must(t, os.Symlink("v1", s.path("ref")))
-	setting := fmt.Sprintf(".datasets=ref=%s:genomics,flaky=%s:genomics:vision", s.path("ref"), s.path("flaky"))
+	setting := fmt.Sprintf(".datasets=ref=%s:genomics,flaky=%s:genomics:vision,live=%s:genomics",
+		s.path("ref"), s.path("flaky"), s.path("live"))
 	s.admin = ownCluster(t, "--controls", "1", "--agents", "3", "--agent-cpus", "4", "--warm-count", "2",
 		"--set", "a1"+setting, "--set", "a2"+setting, "--set", "a1.runtime=direct", "--set", "a2.runtime=docker")
 	s.cluster = s.admin.as(t, api.KeyRequest{Team: "genomics"})
@@ -56,6 +58,11 @@ func TestDatasets(t *testing.T) {
 	page.Run("datasets.md", "Read your machines' data sets")
 	for _, agent := range dataAgents {
 		t.Run("no write succeeds on "+agent, func(t *testing.T) { s.noWriteSucceeds(t, agent) })
+		t.Run("new parent directories on "+agent, func(t *testing.T) {
+			s.printsExactly(t, withData("ref:/new/a/b", agent, "stat -c %a /new /new/a"), "755\n755\n")
+		})
+		t.Run("swaps on "+agent, func(t *testing.T) { s.swaps(t, agent) })
+		t.Run("a deletion under a task on "+agent, func(t *testing.T) { s.deletionUnderTask(t, agent) })
 		if !inGVisor() { // gVisor does not say why a start has failed.
 			t.Run("a file in the way on "+agent, func(t *testing.T) { s.fileInTheWay(t, agent) })
 		}

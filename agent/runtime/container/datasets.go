@@ -40,7 +40,16 @@ func (c *container) launch(ctx context.Context) (mayRun bool, err error) {
 	case limited.Err() != nil:
 		return mayRun, context.Cause(limited)
 	}
-	return mayRun, blameMountPoint(err, c.data.Binds)
+	return mayRun, blameDatasets(ctx, err, c.data)
+}
+
+// blameDatasets explains a failed start, if the data sets are its cause. One that is being replaced can be missing
+// just when it is mounted, which is neither the task's fault nor the node's.
+func blameDatasets(ctx context.Context, err error, data dataset.Mounts) error {
+	if changed := data.Check(ctx); changed != nil && ctx.Err() == nil {
+		return changed
+	}
+	return blameMountPoint(err, data.Binds)
 }
 
 // blameMountPoint turns the error of a start into the task's mistake if the image has a file where a data set needs a
@@ -129,18 +138,25 @@ func (m *Manager) withoutStuck(ctx context.Context, ids []string) (removable []s
 func (f fileSystem) checkMountPoints(datasets []task.DatasetMount) error {
 	root := f.path("root")
 	for _, d := range datasets {
-		// The mount point itself is not looked at while the data set is there, because that may hang.
-		parent, err := securejoin.SecureJoin(root, path.Dir(d.Path))
-		point := path.Join("/", strings.TrimPrefix(parent, root), path.Base(d.Path))
-		isMounted := slices.ContainsFunc(f.mounts, func(m mountinfo.Mount) bool {
-			return m.Point == point && !m.Writable
-		})
-		if err != nil || !isMounted && !canMakeDirectory(root, d.Path) {
+		if _, isMounted := f.mountOf(d); !isMounted && !canMakeDirectory(root, d.Path) {
 			return fmt.Errorf("%w: a file or link is in the way of %s, where a resume must mount the data set %s: "+
 				"move it away", runtime.ErrCannotSave, d.Path, d.Name)
 		}
 	}
 	return nil
+}
+
+// mountOf returns the mount of a data set, unless the program has moved it away. The mount point itself is not looked
+// at, because that may hang.
+func (f fileSystem) mountOf(d task.DatasetMount) (mountinfo.Mount, bool) {
+	root := f.path("root")
+	parent, err := securejoin.SecureJoin(root, path.Dir(d.Path))
+	point := path.Join("/", strings.TrimPrefix(parent, root), path.Base(d.Path))
+	i := slices.IndexFunc(f.mounts, func(m mountinfo.Mount) bool { return m.Point == point && !m.Writable })
+	if err != nil || i < 0 {
+		return mountinfo.Mount{}, false
+	}
+	return f.mounts[i], true
 }
 
 // canMakeDirectory reports whether a path in a container is an ordinary directory, or can be created as one.

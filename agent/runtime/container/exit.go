@@ -59,6 +59,11 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	}
 	c.hosts.drain()
 	exit.Interrupted = cmp.Or(lost, exit.Interrupted)
+	if exit.Interrupted == "" && !c.isSandbox {
+		if name := c.emptiedDataset(ctx); name != "" {
+			exit.Interrupted = "the data set " + name + " was deleted while the program ran"
+		}
+	}
 	exit.Shortage = c.shortageOf(exit)
 	exit.User, exit.Usage, exit.ArgsDropped = c.judge.user, c.procs.usage(), c.judge.dropsArgs
 	// The usage is empty if ecs-init has ended too, because the container's cgroup is then gone. Fall back to the usage

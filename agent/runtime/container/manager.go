@@ -122,13 +122,13 @@ func (m *Manager) build(ctx context.Context, t task.AttemptID, s task.Shape, res
 	plan.GPUs = gpus
 	backend, err := m.cfg.Driver.Build(ctx, plan)
 	if err != nil {
-		err = blameMountPoint(err, data.Binds)
+		err = blameDatasets(ctx, err, data)
 		m.cfg.StartFailed(err)
 		return nil, errors.Join(fmt.Errorf("create container %s: %w", Name(t, s.Network), err), plan.Dir.Remove())
 	}
 	procs := &processes{backend: backend, nonce: plan.Nonce, hasDatasets: len(data.Binds) > 0}
 	c := m.newContainer(procs, plan.Dir, s.Network)
-	c.data = data
+	c.data, c.datasets = data, s.Mounts()
 	if procs.hasDatasets {
 		c.starts = m.cfg.DataStarts
 	}

@@ -9,6 +9,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/allowlist"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/dataset"
 	"ecs/agent/runtime/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
@@ -139,7 +140,10 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 // with the fence.
 func (c *container) recordAndFence(ctx context.Context) error {
 	if err := c.procs.findDataMounts(c.data.Binds); err != nil {
-		return err
+		return blameDatasets(ctx, err, c.data)
+	}
+	if name := c.emptiedDataset(ctx); name != "" { // It was deleted or unmounted after its last check.
+		return dataset.Unavailable(name)
 	}
 	c.procs.countCPU()
 	c.procs.startWeight = cgroup.Weight(c.procs.cgroup)

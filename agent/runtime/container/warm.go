@@ -208,7 +208,7 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 		return nil, f
 	}
 	usable, first := b.claim()
-	if err == nil && (!usable || c.backend.Outdated() || c.data.Outdated()) {
+	if err == nil && (!usable || c.backend.Outdated() || c.data.Check(ctx) != nil) {
 		err = runtime.ErrWarmGone
 	}
 	var moved Dir

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"ecs/agent/runtime/mountinfo"
 )
@@ -32,11 +31,11 @@ type Bind struct {
 type layout struct {
 	// binds has the directory itself, and then the mounts below it. Their targets are relative to the directory.
 	binds []Bind
-	inode uint64 // inode changes if another directory is renamed to the same path.
+	stamp stamp
 }
 
 func (l layout) equal(other layout) bool {
-	return l.inode == other.inode && slices.Equal(l.binds, other.binds)
+	return l.stamp.inode == other.stamp.inode && slices.Equal(l.binds, other.binds)
 }
 
 // inspect checks that the directory of a data set responds, and returns its layout. The error is a sentence for
@@ -64,12 +63,11 @@ func inspect(ctx context.Context, path string) (layout, error) {
 	if len(below) >= maxMounts {
 		return layout{}, fmt.Errorf("%s has %d mounts below it, want fewer than %d", path, len(below), maxMounts)
 	}
-	// A mounted bucket is not listed, because that can take minutes and costs money.
-	if !strings.HasPrefix(holder.Kind, "fuse") && isEmpty(dir) {
+	if MayList(holder) && isEmpty(dir) {
 		return layout{}, fmt.Errorf("%s is empty, so its disk may not be mounted", path)
 	}
 	root := filepath.Join(holder.Root, strings.TrimPrefix(dir, holder.Point))
-	found := layout{inode: info.Sys().(*syscall.Stat_t).Ino}
+	found := layout{stamp: stampOf(info)}
 	found.binds = []Bind{{Source: dir, Device: holder.Device, Root: root}}
 	var points []string
 	for _, m := range below {
@@ -96,6 +94,10 @@ func ping(ctx context.Context, paths ...string) error {
 	first, _, _ := strings.Cut(string(said), "\n")
 	return errors.New(strings.TrimPrefix(first, "stat: cannot read file system information for "))
 }
+
+// MayList reports whether a check may list a directory of a mount. It does not list a mounted bucket, because that can
+// take minutes and costs money.
+func MayList(m mountinfo.Mount) bool { return !strings.HasPrefix(m.Kind, "fuse") }
 
 func isEmpty(dir string) bool {
 	f, err := os.Open(dir)

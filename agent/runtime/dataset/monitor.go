@@ -1,7 +1,7 @@
 // Package dataset watches the read-only directories that an operator offers to tasks, and says how to mount them.
 //
 // Behind a directory can be a file system that hangs. Each data set is therefore checked by a goroutine of its own,
-// every few seconds and before each container that mounts it. A data set that fails its check is withdrawn until a
+// every few seconds and before each task that mounts it. A data set that fails its check is withdrawn until a
 // later check succeeds.
 package dataset
 
@@ -40,8 +40,10 @@ type source struct {
 
 	mu      sync.Mutex
 	checked chan struct{} // checked is closed and replaced when a check has ended or timed out.
-	problem string        // problem is empty if the last check has succeeded, and before the first check.
-	layout  layout
+	// begun counts the checks, and ended is the number of the last one that has ended or timed out.
+	begun, ended int
+	problem      string // problem is empty if the last check has succeeded, and before the first check.
+	layout       layout
 	// version ends when the data set is withdrawn or gets another layout.
 	version    context.Context
 	endVersion context.CancelCauseFunc
@@ -98,6 +100,9 @@ func (m *Monitor) check(ctx context.Context, s *source, changed func()) {
 		}
 		changed()
 	}
+	s.mu.Lock()
+	s.begun++
+	s.mu.Unlock()
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var found layout
@@ -120,7 +125,7 @@ func (m *Monitor) check(ctx context.Context, s *source, changed func()) {
 func (s *source) update(found layout, err error) (problemChanged bool) {
 	problem, cause := "", errReplaced
 	if err != nil {
-		problem, cause, found = runtime.Reason(err.Error()), unavailable(s.Name), layout{}
+		problem, cause, found = runtime.Reason(err.Error()), Unavailable(s.Name), layout{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +134,7 @@ func (s *source) update(found layout, err error) (problemChanged bool) {
 		s.version, s.endVersion = context.WithCancelCause(context.Background())
 	}
 	problemChanged = problem != s.problem
-	s.problem, s.layout = problem, found
+	s.problem, s.layout, s.ended = problem, found, s.begun
 	close(s.checked)
 	s.checked = make(chan struct{})
 	return problemChanged
@@ -160,15 +165,15 @@ func (m *Monitor) Admit(owner string, mounts []task.DatasetMount) error {
 	for _, mount := range mounts {
 		s := m.named(mount.Name)
 		if s == nil || !(task.Dataset{Teams: s.Teams}).OpenTo(owner) {
-			return unavailable(mount.Name)
+			return Unavailable(mount.Name)
 		}
 	}
 	return nil
 }
 
-// unavailable returns the failure of an attempt that cannot have a data set. The text is for the task's owner, so it
+// Unavailable returns the failure of an attempt that cannot have a data set. The text is for the task's owner, so it
 // names no path. The blame lets the task wait or go to another node, and keeps no other task off this one.
-func unavailable(name string) error {
+func Unavailable(name string) error {
 	reason := fmt.Sprintf("the data set %s is not available on this node", name)
 	return &runtime.Failure{Outcome: task.Interrupted, Reason: reason, Blame: task.BlameDisk}
 }

@@ -37,7 +37,7 @@ func newStage(t *testing.T) *stage {
 		if s.missing.Load() && path != "/good" {
 			return layout{}, errors.New(path + " is missing")
 		}
-		return layout{inode: s.inode.Load(), binds: []Bind{{Source: path}, {Source: path + "/in", Target: "/in"}}}, nil
+		return layout{stamp: stamp{inode: s.inode.Load()}, binds: []Bind{{Source: path}, {Source: path + "/in", Target: "/in"}}}, nil
 	}
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(t.Context(), func() { s.changes.Add(1) }) })
@@ -98,14 +98,15 @@ func TestPrepareSeesTheLatestChange(t *testing.T) {
 		s := newStage(t)
 		first, _ := s.Prepare(t.Context(), mount("bad"))
 		second, _ := s.Prepare(t.Context(), mount("bad"))
-		if first.Outdated() || second.Outdated() {
+		if first.Check(t.Context()) != nil || second.Check(t.Context()) != nil {
 			t.Fatal("the mounts are outdated without a change")
 		}
 		told := make(chan error, 1)
 		defer first.AfterChange(func(withdrawn error) { told <- withdrawn })()
 		synctest.Wait()
 		s.inode.Add(1)
-		if third, err := s.Prepare(t.Context(), mount("bad")); err != nil || third.Outdated() || !first.Outdated() {
+		wantUnavailable(t, first.Check(t.Context()))
+		if third, err := s.Prepare(t.Context(), mount("bad")); err != nil || third.Check(t.Context()) != nil {
 			t.Errorf("got %v, want that only the earlier mounts are outdated", err)
 		}
 		if withdrawn := <-told; withdrawn != nil || s.changes.Load() != 0 {
@@ -128,5 +129,20 @@ func TestAdmit(t *testing.T) {
 		wantUnavailable(t, s.Admit("a", mount("bad"))) // This is a key that has the name of a team.
 		wantUnavailable(t, s.Admit(access.TeamOwner("a"), mount("unknown")))
 		wantUnavailable(t, (*Monitor)(nil).Admit("key", mount("good")))
+	})
+}
+
+// A check that has begun before a swap may have seen the old directory.
+func TestPrepareDoesNotTrustACheckInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(t)
+		synctest.Wait()
+		end := make(chan struct{})
+		s.hangs.Store(&end)
+		time.Sleep(checkEvery + time.Second)
+		time.AfterFunc(time.Second, func() { close(end) })
+		if _, err := s.Prepare(t.Context(), mount("bad")); err != nil || s.stuck.Load() != 2 {
+			t.Errorf("got %v after %d inspections, want a second one", err, s.stuck.Load())
+		}
 	})
 }

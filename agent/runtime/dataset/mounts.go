@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"context"
-	"slices"
 
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -12,7 +11,8 @@ import (
 type Mounts struct {
 	// Binds has the mounts to make, in this order.
 	Binds    []Bind
-	versions []context.Context
+	sources  []*source
+	versions []context.Context // versions has one element for each of the sources.
 }
 
 // Prepare checks the data sets of a new container, and returns how to mount them. It does not check who may use them;
@@ -21,12 +21,13 @@ func (m *Monitor) Prepare(ctx context.Context, mounts []task.DatasetMount) (prep
 	for _, mount := range mounts {
 		s := m.named(mount.Name)
 		if s == nil {
-			return Mounts{}, unavailable(mount.Name)
+			return Mounts{}, Unavailable(mount.Name)
 		}
 		found, version, err := s.checkNow(ctx)
 		if err != nil {
 			return Mounts{}, err
 		}
+		prepared.sources = append(prepared.sources, s)
 		prepared.versions = append(prepared.versions, version)
 		for _, b := range found.binds {
 			b.Target = mount.Path + b.Target
@@ -36,30 +37,52 @@ func (m *Monitor) Prepare(ctx context.Context, mounts []task.DatasetMount) (prep
 	return prepared, nil
 }
 
-// checkNow returns the result of the next check. Without that check, a task could get the empty directory of a disk
-// that has just been unmounted.
+// checkNow returns the result of a check that begins after the call. Without that check, a task could get the empty
+// directory of a disk that has just been unmounted.
 func (s *source) checkNow(ctx context.Context) (layout, context.Context, error) {
 	s.mu.Lock()
-	checked, isWithdrawn := s.checked, s.problem != ""
-	s.mu.Unlock()
-	if isWithdrawn {
-		return layout{}, nil, unavailable(s.Name)
-	}
-	wait.Notify(s.wake)
-	if err := wait.Signal(ctx, checked); err != nil {
-		return layout{}, nil, err
-	}
-	s.mu.Lock()
 	defer s.mu.Unlock()
+	for wanted := s.begun + 1; s.problem == "" && s.ended < wanted; {
+		if s.begun < wanted {
+			wait.Notify(s.wake)
+		}
+		checked := s.checked
+		s.mu.Unlock()
+		err := wait.Signal(ctx, checked)
+		s.mu.Lock()
+		if err != nil {
+			return layout{}, nil, err
+		}
+	}
 	if s.problem != "" {
-		return layout{}, nil, unavailable(s.Name)
+		return layout{}, nil, Unavailable(s.Name)
 	}
 	return s.layout, s.version, nil
 }
 
-// Outdated reports whether one of the data sets has been withdrawn or replaced since Prepare.
-func (m Mounts) Outdated() bool {
-	return slices.ContainsFunc(m.versions, func(version context.Context) bool { return version.Err() != nil })
+// isUntouched reports whether the path certainly still leads to the directory that the last check has found, and that
+// directory has the same entries.
+func (s *source) isUntouched() bool {
+	now, err := cachedStamp(s.Path)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return err == nil && now == s.layout.stamp
+}
+
+// Check returns a *runtime.Failure if one of the data sets has been withdrawn or replaced since Prepare, even a moment
+// ago. It usually takes only microseconds.
+func (m Mounts) Check(ctx context.Context) error {
+	for i, s := range m.sources {
+		if !s.isUntouched() {
+			if _, _, err := s.checkNow(ctx); err != nil {
+				return err
+			}
+		}
+		if m.versions[i].Err() != nil {
+			return Unavailable(s.Name)
+		}
+	}
+	return nil
 }
 
 // AfterChange calls f in a goroutine of its own for each data set that is withdrawn or replaced, until stop is called.

@@ -3,8 +3,11 @@ package oci
 import (
 	"encoding/json"
 	"os"
+	"path"
 	"slices"
+	"strings"
 
+	securejoin "github.com/cyphar/filepath-securejoin"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
 	"ecs/agent/runtime/cdi"
@@ -40,6 +43,23 @@ func (c config) withAdditions(a Additions) *config {
 	c.linux = appended(c.linux, "devices", edits.Linux.Devices).with("resources", resources)
 	c.all = c.all.with("hooks", withOwnEnv(*edits.Hooks))
 	return &c
+}
+
+// makeParents creates the directories above the data sets, because crun would give them the mode 1755. root is the
+// host path of the container's root file system. Errors are left to the OCI runtime, which meets them again.
+func (a Additions) makeParents(root string) {
+	for _, b := range a.Datasets {
+		isInside := slices.ContainsFunc(a.Datasets, func(outer dataset.Bind) bool {
+			return strings.HasPrefix(b.Target, outer.Target+"/")
+		})
+		if isInside {
+			continue
+		}
+		// The resolved path stays valid, because the container has no process yet that could change a symbolic link.
+		if parent, err := securejoin.SecureJoin(root, path.Dir(b.Target)); err == nil {
+			_ = os.MkdirAll(parent, 0o755)
+		}
+	}
 }
 
 // withOwnEnv gives an environment to each hook that has none. Hooks run as root outside the container, and would

@@ -114,6 +114,7 @@ func (c *Container) prepare(forCrun bool) error {
 	if err != nil {
 		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
 	}
+	c.additions.makeParents(c.path(rootDir))
 	if c.image.Resumed {
 		// Do not create the volumes' directories for a resumed sandbox. They are already among its saved files. If the
 		// sandbox has deleted or replaced one, that change must be kept.
