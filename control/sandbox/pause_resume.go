@@ -230,12 +230,18 @@ func (l *Lifecycle) CheckDeadline(t *task.Task, in time.Duration) error {
 // atRest reports whether a sandbox has saved files and no container.
 func atRest(t *task.Task) bool { return t.State == task.Pending && t.Saved != nil }
 
+// currentIdle is like current, but also refuses a task that has a program.
 func (l *Lifecycle) currentIdle(ctx context.Context, t *task.Task) (*task.Task, error) {
-	if !t.Spec.Idle {
-		return nil, &task.Error{Code: task.CodeNotIdle, Task: t.ID, Message: "only a sandbox without a program can be paused, resumed, forked or moved, " +
-			"because processes are not saved: start one with `ecsctl run --detach --idle IMAGE`. `ecsctl commit` makes such an image from this task's files"}
+	t, err := l.current(ctx, t)
+	if err != nil || t.Spec.Idle {
+		return t, err
 	}
-	return l.current(ctx, t)
+	message := "only a sandbox without a program can be paused, resumed, forked or moved, " +
+		"because processes are not saved: start one with `ecsctl run --detach --idle IMAGE`"
+	if t.Spec.Exec {
+		message += ". `ecsctl commit` makes such an image from this task's files"
+	}
+	return nil, &task.Error{Code: task.CodeNotIdle, Task: t.ID, Message: message}
 }
 
 // current is like known, but sees every change that was made before the request.

@@ -100,11 +100,11 @@ func (h *Links) findTask(r *route.Request) (*task.Task, error) {
 		return nil, err
 	}
 	r.Task = t.ID
-	if !t.Spec.Exec {
-		return nil, &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `the task takes no connections; submit it with "exec":true or "idle":true`}
-	}
 	if t.Ending() {
 		return nil, h.Sandboxes.Dialer.NotRunning(t.ID, t)
+	}
+	if !t.Spec.Exec {
+		return nil, &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `the task takes no connections; submit it with "exec":true or "idle":true`}
 	}
 	return t, nil
 }

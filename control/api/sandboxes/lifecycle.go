@@ -49,6 +49,9 @@ func (h Saving) commit(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	if t.Ending() {
+		return h.Sandboxes.Dialer.NotRunning(t.ID, t)
+	}
 	if !t.Spec.Exec {
 		return &api.Problem{Code: api.CodeNoExec, Task: string(t.ID), Detail: `only the files of a sandbox can be saved; submit the task with "idle":true or "exec":true`}
 	}

@@ -15,15 +15,15 @@ func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
 	var detail, reason string
 	switch {
 	case t == nil:
-		detail = "the task has finished"
+		detail = "the task has finished, so its container is gone"
 	case t.State == task.Finished && task.IsUnclaimedReason(t.Result.Reason): // it may list no attempt
 		detail = t.Result.Reason + "; it has ended (node_lost), so submit a new task"
 	case t.State == task.Finished && t.Result.Outcome == task.NodeLost:
 		detail = s.howLost(lastEnded(t)) + ", so the task has ended (node_lost), and its files and processes are gone; submit a new task"
 	case t.State == task.Finished && t.Result.Outcome == task.Exited && t.Result.HasExit:
-		detail, reason = fmt.Sprintf("the task has finished, because its program has exited with the code %d", t.Result.ExitCode), t.Result.Reason
+		detail, reason = fmt.Sprintf("the task has finished, because its program has exited with the code %d, so its container is gone", t.Result.ExitCode), t.Result.Reason
 	case t.State == task.Finished:
-		detail, reason = fmt.Sprintf("the task has finished with the outcome %s", t.Result.Outcome), t.Result.Reason
+		detail, reason = fmt.Sprintf("the task has finished with the outcome %s, so its container is gone", t.Result.Outcome), t.Result.Reason
 	case t.StopAs != "":
 		detail, reason = fmt.Sprintf("the task is being stopped with the outcome %s", t.StopAs), t.StopReason
 	case t.Paused != nil && t.Paused.Cause == task.PauseLost:

@@ -40,7 +40,7 @@ func Copy(ctx context.Context, console *cli.Console, client *api.Client, task *a
 	case len(task.Spec.Outputs) == 0 && !task.Finished():
 		return errors.New("it requested no outputs (run --output), and does not accept copies while it runs (run --exec)")
 	case len(task.Spec.Outputs) == 0:
-		return errors.New("it has finished, and requested no outputs; name the paths to keep when you submit it (run --output)")
+		return errors.New("it has finished, so its container is gone, and it requested no outputs; name the paths to keep when you submit it (run --output)")
 	case !task.Finished():
 		return fmt.Errorf("it is %s; its files are available once it has finished", task.State)
 	}
