@@ -94,6 +94,8 @@ type Changes struct {
 	// container, the one with the higher number has the newer files. That holds even if the agent has restarted between
 	// them.
 	Freeze int64
+	// Busy is true if Suspend has found processes of the user, or could not rule them out; see sandbox.HasWork.
+	Busy bool
 }
 
 // Origin is the image from which a container was started.

@@ -169,7 +169,7 @@ func (l *layerSender) finish(changes runtime.Changes) error {
 			return err
 		}
 	}
-	return l.send(&ecsv1.SavedPiece{Freeze: changes.Freeze, Layers: changes.Layers})
+	return l.send(&ecsv1.SavedPiece{Freeze: changes.Freeze, Layers: changes.Layers, Busy: changes.Busy})
 }
 
 // Base implements rpc.SavesServer. It sends all files of the image from which a container was started.

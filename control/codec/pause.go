@@ -90,7 +90,7 @@ func renderPause(v *api.Task, t *task.Task) {
 		v.SavedAt = t.Saved.At
 	}
 	if r := t.Rollback; r != nil {
-		v.Rollback = &api.Rollback{At: r.At, To: r.To, Reported: r.Told, Reason: r.Reason}
+		v.Rollback = &api.Rollback{At: r.At, To: r.To, Reported: r.Told, Reason: r.Reason, FilesKept: r.FilesKept}
 	}
 	if p := t.Paused; p != nil {
 		v.Paused = &api.Pause{Since: p.Since, Expires: t.Expires(), SavedAt: t.Saved.At, Cause: string(p.Cause), Reason: p.Reason}

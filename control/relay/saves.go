@@ -37,7 +37,11 @@ func (s Saves) Changes(ctx context.Context, t *task.Task, since images.Since) (i
 	if err != nil {
 		return nil, saveError(err)
 	}
-	return receiveChanges(call.Recv)
+	received, err := receiveChanges(call.Recv)
+	if err != nil {
+		return nil, err
+	}
+	return received, nil
 }
 
 // changes implements images.Changes.
@@ -46,7 +50,7 @@ type changes struct {
 	first, last *ecsv1.SavedPiece
 }
 
-func receiveChanges(receive func() (*ecsv1.SavedPiece, error)) (images.Changes, error) {
+func receiveChanges(receive func() (*ecsv1.SavedPiece, error)) (*changes, error) {
 	first, err := receive()
 	if err != nil {
 		return nil, saveError(err)

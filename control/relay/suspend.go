@@ -16,6 +16,8 @@ import (
 // Suspension is a sandbox that its agent keeps frozen. Reading from it returns its changes, as Saves.Changes does.
 type Suspension interface {
 	images.Changes
+	// Busy returns that field of ecsv1.SavedPiece, once everything has been read.
+	Busy() bool
 	// End asks the agent to end the attempt as task.Paused. After ErrSaveBroken it is not known whether it does.
 	End() error
 }
@@ -42,9 +44,12 @@ func (s Saves) Suspend(ctx context.Context, t *task.Task, since images.Since, un
 }
 
 type suspension struct {
-	images.Changes
+	*changes
 	call grpc.BidiStreamingClient[ecsv1.SaveRequest, ecsv1.SavedPiece]
 }
+
+// Busy implements Suspension.
+func (s *suspension) Busy() bool { return s.last.GetBusy() }
 
 // End implements Suspension.
 func (s *suspension) End() error {

@@ -8,7 +8,7 @@ import (
 	"ecs/proto/api"
 )
 
-// TellRollback returns an error with api.CodeRolledBack if a sandbox has gone back to saved files, and no caller has been told yet.
+// TellRollback returns an error with api.CodeRolledBack if a sandbox has had a task.Rollback, and no caller has been told yet.
 // The request must then fail with that error before it has any effect. Requests that overlap may all get it, but no later one does.
 // Unless there is something to tell, TellRollback needs no leader.
 //

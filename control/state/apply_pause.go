@@ -20,6 +20,7 @@ type NoteSaved struct {
 	Freeze    int64     // see task.Saved
 	At        time.Time // see task.Saved; zero: now
 	Running   bool      // see task.Saved; Cause is then ignored
+	Busy      bool      // see task.Saved
 }
 
 // NoteSaveError sets or clears task.Task.SaveError while an attempt is live.
@@ -94,6 +95,7 @@ func (cmd NoteSaved) follows(last *task.Saved) bool {
 // replacing returns the record of the save that follows last, which may be nil.
 func (cmd NoteSaved) replacing(last *task.Saved, image *Blob, now time.Time) *task.Saved {
 	s := &task.Saved{Digest: image.Digest, Platform: image.Platform, At: now, Running: cmd.Running, Cause: cmd.Cause, Attempt: cmd.AttemptID.Attempt, Freeze: cmd.Freeze}
+	s.Busy = cmd.Busy
 	last = cmp.Or(last, new(task.Saved))
 	if cmd.Running {
 		s.Cause = last.Cause

@@ -312,9 +312,11 @@ func (cmd Expire) apply(c *change) Outcome {
 			result.Outcome, result.Reason = task.ImageUnavailable, cmd.Outage
 		case !cmd.Held && len(t.PassedOn()) > 0:
 			c.explainFailedStarts(&result, t.PassedOn())
-			result.Reason += fmt.Sprintf("; no other node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
+			full := fmt.Sprintf("no other node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
+			result.Reason += "; " + cmp.Or(c.datasetReason(t), full)
 		case !cmd.Held:
-			result.Reason = fmt.Sprintf("no node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
+			full := fmt.Sprintf("no node had room for it within its queue limit of %v", t.Spec.Timeouts.Queue)
+			result.Reason = cmp.Or(c.datasetReason(t), full)
 			if name := c.ceilingReached(t); name != "" {
 				result.Reason = fmt.Sprintf("%s was at its ceiling (%s) when the task's queue limit of %v was over", access.OwnerText(t.Owner), name, t.Spec.Timeouts.Queue)
 			}

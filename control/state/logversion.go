@@ -98,6 +98,12 @@ const LogVersionRunningSaves = 9
 // the reasons of results and rollbacks name failed saves.
 const LogVersionCallers = 10
 
+// logVersionBusySaves is the first log version with NoteSaved.Busy and task.Rollback.FilesKept.
+const logVersionBusySaves = 11
+
+// logVersionDatasetReasons is the first log version in which the reason of an expired task names its data set.
+const logVersionDatasetReasons = 11
+
 // LogVersionBatchUpdates is the first log version with UpdateBatch and task.Hold.
 const LogVersionBatchUpdates = 10
 
@@ -232,6 +238,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if saved := m.GetNoteSaved(); saved != nil && inUse < LogVersionRunningSaves {
 		saved.At = 0
+	}
+	if saved := m.GetNoteSaved(); saved != nil && inUse < logVersionBusySaves {
+		saved.Busy = false
 	}
 	if resume := m.GetResumeSandbox(); resume != nil && inUse < LogVersionCallers {
 		resume.Ticket = 0

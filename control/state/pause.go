@@ -48,6 +48,9 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 		c.pause(t, task.PauseResumeFailed, "it could not be resumed: "+why)
 	}
 	c.pauseIfWanted(t)
+	if r.Outcome == task.Paused {
+		c.noteEndedProcesses(t, ended.Reason)
+	}
 	t.Attempts = slices.Clone(t.Attempts[max(0, len(t.Attempts)-(task.KeptAttempts-1)):])
 	return true
 }
@@ -57,7 +60,7 @@ func onlyInsured(t *task.Task) bool { return t.Saved.NeverPaused() && !t.Spec.Pa
 
 func lostReason(t *task.Task, why string) string {
 	since := t.Saved.At
-	if t.Rollback.Untold() {
+	if t.Rollback.Untold() && t.Rollback.LostChanges() {
 		since = t.Rollback.To
 	}
 	return fmt.Sprintf("its container has ended (%s), so it has lost all changes since %s", why, since.UTC().Format(time.RFC3339))

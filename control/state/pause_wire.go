@@ -13,7 +13,7 @@ func pauseToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case NoteSaved:
 		m.Kind = &ecsv1.Command_NoteSaved{NoteSaved: &ecsv1.NoteSaved{Token: wire.FromAttemptID(c.AttemptID), Digest: c.Digest, Cause: string(c.Cause), Freeze: c.Freeze,
-			At: wire.FromTime(c.At), Running: c.Running}}
+			At: wire.FromTime(c.At), Running: c.Running, Busy: c.Busy}}
 	case NoteSaveError:
 		m.Kind = &ecsv1.Command_NoteSaveError{NoteSaveError: &ecsv1.NotePauseError{Token: wire.FromAttemptID(c.AttemptID), Reason: c.Reason}}
 	case NoteRollbackTold:
@@ -44,7 +44,7 @@ func pauseFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_NoteSaved:
 		s := k.NoteSaved
 		return NoteSaved{AttemptID: wire.ToAttemptID(s.GetToken()), Digest: s.GetDigest(), Cause: task.PauseCause(s.GetCause()), Freeze: s.GetFreeze(),
-			At: wire.ToTime(s.GetAt()), Running: s.GetRunning()}
+			At: wire.ToTime(s.GetAt()), Running: s.GetRunning(), Busy: s.GetBusy()}
 	case *ecsv1.Command_NoteSaveError:
 		return NoteSaveError{AttemptID: wire.ToAttemptID(k.NoteSaveError.GetToken()), Reason: k.NoteSaveError.GetReason()}
 	case *ecsv1.Command_NoteRollbackTold:

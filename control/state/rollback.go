@@ -33,7 +33,7 @@ func (c *change) rollBack(t *task.Task, why string) {
 		if c.logVersion >= LogVersionCallers {
 			reason = why
 		}
-		if t.Rollback.Untold() { // a save since the earlier loss has not brought those changes back
+		if t.Rollback.Untold() && t.Rollback.LostChanges() { // a save since the earlier loss has not brought those changes back
 			to = t.Rollback.To
 			reason = cmp.Or(t.Rollback.Reason, reason)
 		}
@@ -41,4 +41,17 @@ func (c *change) rollBack(t *task.Task, why string) {
 	}
 	c.makeUpLostTime(t)
 	c.pause(t, task.PauseLost, lostReason(t, why))
+}
+
+// noteEndedProcesses records a rollback if a container has ended with all files saved, and the owner would not notice
+// that its processes are gone. An owner who has asked for the pause, or has to ask for the resume, knows that already.
+// No snapshot may share t.
+func (c *change) noteEndedProcesses(t *task.Task, why string) {
+	if !t.Saved.Busy || t.Saved.Cause == task.PauseRequested || t.NeedsResume() {
+		return
+	}
+	if t.Rollback.Untold() { // The report of the earlier loss must not be replaced, and covers the processes too.
+		return
+	}
+	t.Rollback = &task.Rollback{At: c.now, To: t.Saved.At, Attempt: t.LastAttempt(), Reason: why, FilesKept: true}
 }

@@ -23,6 +23,8 @@ type Process struct {
 	Memory  int64  `json:"memory"` // resident bytes
 	// Argv is cut after 1 KiB. For a process without a command line it is the name in brackets.
 	Argv []string `json:"argv"`
+	// OnStart is true for a process that stems from the command OnStartName.
+	OnStart bool `json:"on_start,omitempty"`
 }
 
 // Processes returns all processes of the container except PID 1, sorted by id. It starts no process, so it

@@ -65,6 +65,8 @@ type Saved struct {
 	Attempt int
 	// Freeze orders the saves of one attempt. Its agent gives a later one a higher number.
 	Freeze int64
+	// Busy means that a save for a pause or a move has found processes of the user; see sandbox.HasWork.
+	Busy bool
 }
 
 // KeepsDeadline reports whether a sandbox has saved files only because it was moved or saved while it ran, and its owner

@@ -201,7 +201,7 @@ type Task struct {
 	PauseError string
 	// SaveError says why the last periodic save has failed. It is empty again after a save has succeeded.
 	SaveError string
-	Rollback  *Rollback // nil: it has never lost changes
+	Rollback  *Rollback // nil: it has never lost changes or processes unasked
 	ForkOf    ID
 }
 

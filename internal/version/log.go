@@ -47,7 +47,8 @@ package version
 //	   access rules for logins, and blocks of people;
 //	   data sets and GPUs of tasks and nodes, a ceiling on GPUs, and their usage (release 1.5.0)
 //	11 tasks can allow kills for memory; a batch has one digest of its image, and one retry at a time;
-//	   the runs of a schedule have its time zone
+//	   the runs of a schedule have its time zone;
+//	   a move or an automatic pause that ends processes is a rollback; an expired task names a withdrawn data set
 //
 // Those up to 10 are released, and so cannot change. A new stored field, a new command or another effect
 // of an entry needs a number that is not released. The one in log_next.go is always one higher.

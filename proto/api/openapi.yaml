@@ -649,7 +649,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost its container and gone back to its last save (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many commands or processes (`too_many`). The name belongs to another command (`key_conflict`), or the container cannot run anything as this user (`permission_denied`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost processes or changes since the last call (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many commands or processes (`too_many`). The name belongs to another command (`key_conflict`), or the container cannot run anything as this user (`permission_denied`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Problem', description: 'The program does not exist (`no_program`), or cannot be executed (`not_executable`).'}
@@ -752,7 +752,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun'}
         '404': {$ref: '#/components/responses/NoCommand'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The command accepts no more input (`input_closed`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost its container and gone back to its last save (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The command accepts no more input (`input_closed`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost processes or changes since the last call (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
         '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
@@ -1136,7 +1136,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {description: 'The key''s role may not connect (`forbidden`), or the Origin header names a web page of another site.', x-role: run, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}, text/plain: {schema: {type: string}}}}
         '404': {$ref: '#/components/responses/NoTask'}
-        '409': {$ref: '#/components/responses/Problem', description: 'Nothing listens at the port (`port_closed`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost its container and gone back to its last save (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Nothing listens at the port (`port_closed`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost processes or changes since the last call (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
 
@@ -1309,7 +1309,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, the sandbox exceeds one of the key''s quotas, or the files would exceed the quota `max_stored` (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost its container and gone back to its last save (`rolled_back`). The start command has failed in all copies (`start_command_failed`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was already used with a different request (`key_conflict`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost processes or changes since the last call (`rolled_back`). The start command has failed in all copies (`start_command_failed`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was already used with a different request (`key_conflict`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '422': {$ref: '#/components/responses/Unschedulable'}
         '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
@@ -2205,7 +2205,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key is not allowed to run tasks, the allowed registries do not include `ecs.internal`, or the image would exceed the quota `max_stored` (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoTask'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost its container and gone back to its last save (`rolled_back`). The task has finished (`not_running`), accepts no commands (`no_exec`), or has files that cannot be saved (`cannot_commit`). A layer was removed during the commit (`layers_missing`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), the caller has too many images (`too_many`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost processes or changes since the last call (`rolled_back`). The task has finished (`not_running`), accepts no commands (`no_exec`), or has files that cannot be saved (`cannot_commit`). A layer was removed during the commit (`layers_missing`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), the caller has too many images (`too_many`), or an upgrade is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the image unpacks to more than 32 GiB (`too_large`).'}
         '422': {$ref: '#/components/responses/Problem', description: 'The task''s image is for a platform that no node has (`invalid_image`).'}
         '429': {$ref: '#/components/responses/Limited'}
@@ -3718,10 +3718,10 @@ components:
       description: 'A parameter is wrong, the container has no such user, or the call does not suit the type of the file, for example because it reads a directory as a file (`bad_request`, `invalid_task`).'
       content: *problem
     NotRunning:
-      description: 'The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost its container and gone back to its last save (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'
+      description: 'The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost processes or changes since the last call (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'
       content: *problem
     NoAccess:
-      description: 'The user may not use the file in this way (`permission_denied`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost its container and gone back to its last save (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'
+      description: 'The user may not use the file in this way (`permission_denied`). The task has finished (`not_running`), is paused (`paused`), was paused or moved during the call (`restarted`), has lost processes or changes since the last call (`rolled_back`), has a start command that has failed (`start_command_failed`), accepts no commands (`no_exec`), or has too many calls in progress (`too_many`).'
       content: *problem
     NoSpace:
       description: 'The file system in the container is full (`no_space`).'
@@ -4316,7 +4316,7 @@ components:
         paused: {$ref: '#/components/schemas/Pause', description: 'The details of the pause. The field is present only while the sandbox is paused.'}
         saved_at: {type: string, format: date-time, description: 'When the files of an unfinished sandbox were last saved. That save has every write that was completed before this time. Pauses, moves, commits and forks count as saves. A periodic save that finds no change leaves the time as it is.'}
         save_error: {type: string, description: 'Why the last periodic save has failed. The sandbox keeps running, and the save is retried. While saves fail, the responses to commands and file calls have the header `X-ECS-Warning`, with a text for people.'}
-        rollback: {$ref: '#/components/schemas/Rollback', description: 'The details of the last rollback. The field is present if the sandbox has ever lost its container and gone back to saved files.'}
+        rollback: {$ref: '#/components/schemas/Rollback', description: 'The details of the last rollback. The field is present if the sandbox has ever lost its container and gone back to saved files, or if a move or an automatic pause has ever ended processes of its user.'}
         pause_error: {type: string, description: 'Why the last pause at a deadline, or the last move, has failed. The field remains after the task has ended.'}
         moves: {type: integer, minimum: 1, description: 'How many times the sandbox was moved to another node. Each move ends the sandbox''s processes and keeps its files.'}
         fork_of: {type: string, description: 'If this sandbox is a fork, the id of the sandbox that it was copied from'}
@@ -4413,6 +4413,7 @@ components:
         at: {type: string, format: date-time, description: 'When the cluster last declared a container of the sandbox lost'}
         to: {type: string, format: date-time, description: 'The time of the save to which the sandbox went back'}
         reason: {type: string, description: 'Why the container has ended, and why saves had failed if they had'}
+        files_kept: {type: boolean, description: 'Whether only processes were lost, because a move or an automatic pause has saved all files'}
         reported: {type: boolean, description: 'Whether a caller has been told about the rollback. While the value is false, the next call into the sandbox, or the next commit or fork, fails without any effect. The error of that call names the time of the save. Its code is `rolled_back`, or `paused` if the sandbox must be resumed first. Resumes, calls about an earlier command and requests to the HTTP addresses of ports do not count as that next call.'}
     ResumeRequest:
       type: object
@@ -4800,7 +4801,9 @@ components:
           description: |
             Why the connection was refused. `not_listed` means that the allowlist lacks the host. `no_name` means that a
             connection to port 80 or 443 did not say which host name it was for. `denied_address` means that the node
-            lets no task reach the host's address. `too_many_connections` means that the task or its owner has too many
+            lets no task reach the host's address. `local_address` means that the address is the task's own machine, a
+            link-local address or a cloud's metadata server, which no setting opens.
+            `too_many_connections` means that the task or its owner has too many
             connections on the node. `bad_request` means that an HTTP request was malformed, or could have revealed a
             secret. Three reasons concern hosts that get a secret in a header. `no_secret` means that
             the secret has been removed, or that the node has not got it. `not_trusted` means that the program has not

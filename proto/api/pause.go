@@ -42,13 +42,16 @@ type Pause struct {
 }
 
 // Rollback describes the last time that a sandbox lost its container, and went back to saved files. The first command, file call,
-// commit or fork afterwards fails with CodeRolledBack, or with CodePaused if it needs a resume.
+// commit or fork afterwards fails with CodeRolledBack, or with CodePaused if it needs a resume. A move or an automatic
+// pause is a rollback too, if it ends processes of the user and the sandbox continues without a call of Resume.
 type Rollback struct {
 	At       time.Time `json:"at"`
 	To       time.Time `json:"to"`       // later changes may be lost
 	Reported bool      `json:"reported"` // that call has been made
 	// Reason says why the container has ended, and why saves had failed. It may be empty.
 	Reason string `json:"reason,omitempty"`
+	// FilesKept is true after a move or an automatic pause, in which only processes were lost.
+	FilesKept bool `json:"files_kept,omitempty"`
 }
 
 // AcknowledgeRollback keeps the next call from failing with CodeRolledBack. It is for callers that have seen Task.Rollback.

@@ -302,7 +302,7 @@ type Task struct {
 	SavedAt time.Time `json:"saved_at,omitzero"`
 	// SaveError says why the last periodic save has failed.
 	SaveError string `json:"save_error,omitempty"`
-	// Rollback is nil unless the sandbox has ever lost changes.
+	// Rollback is nil unless the sandbox has ever lost changes, or processes without its owner's request.
 	Rollback *Rollback `json:"rollback,omitempty"`
 	// Moves is how often the sandbox has been moved to another node, which has ended its processes.
 	Moves int `json:"moves,omitempty"`

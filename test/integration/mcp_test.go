@@ -195,6 +195,9 @@ func TestMCPCallsEveryTool(t *testing.T) {
 	if _, stderr, status := c.Ecsctl("resume", box); status != 0 || !strings.Contains(stderr, "has lost its container") {
 		t.Fatal(stderr)
 	}
+	if _, stderr, status := c.Ecsctl("commit", box, "lost"); status == 0 || !strings.Contains(stderr, "lost all changes") {
+		t.Errorf("the first call after the resume has the status %d: %s", status, stderr)
+	}
 	if got := c.Task(0, box); !got.Rollback.Reported || got.Spec.SaveEvery == 0 {
 		t.Errorf("got %+v, want a sandbox with periodic saves whose user knows of its rollback", got)
 	}

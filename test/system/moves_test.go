@@ -45,7 +45,7 @@ func (w *fileWriter) run(t *testing.T, stop <-chan struct{}) {
 	for {
 		if err := w.write(t, w.answered.Load()); err == nil {
 			w.answered.Add(1)
-		} else if !errors.Is(err, &api.Problem{Code: api.CodeRestarted}) {
+		} else if !isCutOff(err) {
 			t.Errorf("write %d into %s at %s: %v", w.answered.Load(), w.ID(), time.Now().UTC(), err)
 			if now, err := w.client.Get(t.Context(), w.ID()); err == nil {
 				t.Logf("its attempts: %+v", now.Attempts)
@@ -58,6 +58,12 @@ func (w *fileWriter) run(t *testing.T, stop <-chan struct{}) {
 			return
 		}
 	}
+}
+
+// isCutOff also accepts the report of a command that the move has found running, but that has ended just in time.
+func isCutOff(err error) bool {
+	isReport := errors.Is(err, &api.Problem{Code: api.CodeRolledBack}) && strings.Contains(err.Error(), "files are kept")
+	return isReport || errors.Is(err, &api.Problem{Code: api.CodeRestarted})
 }
 
 func (w *fileWriter) write(t *testing.T, n int64) error {

@@ -43,12 +43,35 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 	}
 	says("unpause --deadline 100h box", 0, box+` running until .*\(in 4d\)`)
 
-	says("nodes drain "+c.Task(0, box).Node, 0, "")
-	if status, _, body := c.Call(0, http.MethodPost, "/v2/tasks/"+box+"/move", nil); status != http.StatusOK {
-		t.Fatalf("move: got %d %s", status, body)
+	move := func(id string) {
+		t.Helper()
+		node := c.Task(0, id).Node
+		says("nodes drain "+node, 0, "")
+		if status, _, body := c.Call(0, http.MethodPost, "/v2/tasks/"+id+"/move", nil); status != http.StatusOK {
+			t.Fatalf("move: got %d %s", status, body)
+		}
+		harness.Within(t, time.Minute, "the sandbox runs again", func() bool { return c.Task(0, id).State == "running" })
+		says("nodes undrain "+node, 0, "")
 	}
+	move(box)
 	says("exec box ls /data", 0, "^kept\n")
 	says("ps -f name=box", 0, "moved once")
+
+	// The daemon of the start command starts again after a move, but the one of a later command does not.
+	job := says("run -d --idle -e ECS_ON_START=httpd "+harness.Busybox, 0, "")[0]
+	harness.Within(t, time.Minute, "the start command has ended", func() bool {
+		_, _, body := c.Call(0, http.MethodGet, "/v2/tasks/"+job+"/exec/ecs-on-start", nil)
+		return strings.Contains(string(body), `"exit_code":0`)
+	})
+	says("exec "+job+" pidof httpd", 0, "")
+	move(job)
+	says("exec "+job+" httpd -p 8000", 0, "")
+	move(job)
+	says("resume "+job, 0, "running")
+	says("exec "+job+" touch /ran", 125, "processes of the sandbox were ended.*moved")
+	says("exec "+job+" test ! -e /ran", 0, "")
+	says("tasks show "+job, 0, "Processes ended:")
+	says("kill "+job, 0, "cancelled")
 	says("pause --label name=box", 0, "paused")
 	says("kill box", 0, "cancelled")
 	says("resume box", 1, "cancelled")
@@ -61,6 +84,11 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 	says("tasks deadline "+lazy+" 1s", 0, "")
 	harness.Within(t, time.Minute, "the deadline pauses the sandbox", func() bool { return c.Task(0, lazy).Paused != nil })
 	says("tasks show "+lazy, 0, "State: +paused.*at its deadline.*Expires:")
+	says("exec "+lazy+" ls /kept", 0, "")
+	says("exec -d "+lazy+" sleep 300", 0, "")
+	says("tasks deadline "+lazy+" 1s", 0, "")
+	harness.Within(t, time.Minute, "the deadline pauses the sandbox", func() bool { return c.Task(0, lazy).Paused != nil })
+	says("fork "+lazy, 1, "processes of the sandbox were ended.*deadline")
 	says("exec "+lazy+" ls /kept", 0, "")
 
 	harness.Signal(t, c.ContainerOf(t, lazy).Init, syscall.SIGKILL)

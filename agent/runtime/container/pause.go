@@ -153,6 +153,8 @@ type freezer struct {
 	stopping *atomic.Bool // stopping is true once the container's Stop has been called.
 	dir      Dir
 	log      *slog.Logger
+	// beforeFreeze may be nil. It is called while the container still runs, but gets no further requests.
+	beforeFreeze func(context.Context)
 }
 
 // newFreezer returns a freezer for c. Call it only after an attempt has been assigned to c, because the freezer keeps
@@ -214,6 +216,9 @@ func (f freezer) keepFrozen(ctx context.Context, fail context.CancelCauseFunc, f
 	case cgroup.Frozen(f.procs.cgroup):
 		fail(fmt.Errorf("%w: %s", runtime.ErrCannotSave, paused))
 		return
+	}
+	if f.beforeFreeze != nil {
+		f.beforeFreeze(ctx)
 	}
 	limit, tooLong := f.maxDuration()
 	defer time.AfterFunc(limit, func() { fail(tooLong) }).Stop()

@@ -180,11 +180,13 @@ func (s saver) save(ctx context.Context, to io.Writer, q runtime.SaveRequest,
 
 // Suspend implements runtime.Saver.
 func (s saver) Suspend(ctx context.Context, to io.Writer, q runtime.SaveRequest, confirm func(runtime.Changes) error, ending func()) error {
-	var killAtEnd bool
+	var killAtEnd, busy bool
+	s.freezer.beforeFreeze = func(ctx context.Context) { busy = s.freezer.helper.isBusy(ctx) }
 	err := s.whileRunning(ctx, func(ctx context.Context) error {
 		return s.freezer.whileFrozen(ctx, func(ctx context.Context) error {
 			changes, err := s.save(ctx, to, q, func(ctx context.Context, do func(context.Context) error) error { return do(ctx) })
 			if err = cmp.Or(err, s.freezer.checkFrozen(ctx)); err == nil {
+				changes.Busy = busy
 				err = confirm(changes)
 			}
 			if err = cmp.Or(err, s.freezer.checkFrozen(ctx)); err == nil {

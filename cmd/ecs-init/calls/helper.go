@@ -71,6 +71,7 @@ func Start(task initwire.StartRequest) (*Helper, error) {
 	h.server.watches.Start = starter.StartWatch
 	if h.onStart != "" {
 		h.server.starting.Add(1)
+		h.server.processes.origins.hasOnStart = true
 	}
 	privilege.MakeThreads(threads)
 	go h.run(ctx)

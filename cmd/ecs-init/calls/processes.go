@@ -22,6 +22,8 @@ const maxCommandLine, maxStatus = 1 << 10, 4 << 10
 type processTable struct {
 	mu  sync.Mutex
 	buf [maxStatus]byte
+	// origins tells the processes of the start command from the others.
+	origins origins
 }
 
 // list serves sandbox.OpProcesses.
@@ -30,8 +32,11 @@ func (t *processTable) list(conn *sandbox.Conn) error {
 	if err != nil {
 		return sandbox.Refuse(sandbox.Failed, "list the processes: %v", err)
 	}
+	onStart := map[int]bool{}
 	for _, pid := range pids {
 		if p, exists := t.describe(pid); exists {
+			p.OnStart = onStart[p.Parent] || t.origins.isOnStart(p.Group)
+			onStart[pid] = p.OnStart
 			if err := conn.SendReply(sandbox.Reply{Process: &p}); err != nil {
 				return err
 			}

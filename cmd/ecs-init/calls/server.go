@@ -41,6 +41,9 @@ func (s *server) answer(stream net.Conn) {
 		return
 	}
 	s.starting.Wait()
+	if q.Op == sandbox.OpStart {
+		s.processes.origins.beforeCommand(s.processes.pids)
+	}
 	switch q.Op {
 	case sandbox.OpStart, sandbox.OpFollow, sandbox.OpResult:
 		err = untilAbandoned(stream, func(ctx context.Context) error { return s.commands.Output(ctx, conn, q) })

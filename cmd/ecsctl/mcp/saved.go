@@ -31,7 +31,7 @@ func (b *sandbox) tellRollback(ctx context.Context, t *api.Task) error {
 	if err := b.AcknowledgeRollback(ctx, r); err != nil || r == nil || b.toldOf.Swap(r.At.UnixNano()) == r.At.UnixNano() {
 		return err
 	}
-	what := (&task.Rollback{To: r.To, Reason: r.Reason}).Explain()
+	what := (&task.Rollback{To: r.To, Reason: r.Reason, FilesKept: r.FilesKept}).Explain()
 	if t.Paused != nil {
 		return &api.Problem{Code: api.CodePaused, Title: "the sandbox is paused", Detail: what}
 	}

@@ -45,11 +45,7 @@ runs already, this command can only make the deadline later.`,
 	deadline := deadlineFlag(c, "`DURATION` from the new start until the deadline (default: that of run --total-timeout)")
 	ignoreStart := c.Flags().Bool("ignore-start", false, "do not wait for the start command of the sandbox's template, and let the sandbox run if that fails")
 	return withChange(e, c, find, "paused sandbox", func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
-		before, err := client.Get(ctx, id)
-		if err == nil {
-			err = warnOfLoss(ctx, e, client, before)
-		}
-		if err != nil {
+		if err := WarnOfLoss(ctx, e, client, id); err != nil {
 			return nil, err
 		}
 		resume := client.Sandbox(id).Resume
@@ -114,32 +110,19 @@ func deadlineFlag(c *cobra.Command, usage string) *time.Duration {
 	return in
 }
 
-// WarnOfLoss says so if the saved files of a sandbox are older than what its owner has last seen.
+// WarnOfLoss says so if a sandbox is paused because it has lost its container. It leaves the rollback unreported, so
+// that the next call fails, because a script does not read warnings.
 func WarnOfLoss(ctx context.Context, e *cli.Env, client *api.Client, id string) error {
 	t, err := client.Get(ctx, id)
-	if err != nil {
+	if err != nil || t.Paused == nil || t.Paused.Cause != api.PauseLost {
 		return err
 	}
-	return warnOfLoss(ctx, e, client, t)
-}
-
-func warnOfLoss(ctx context.Context, e *cli.Env, client *api.Client, t *api.Task) error {
-	var to time.Time
-	switch {
-	case t.Finished():
-		return nil
-	case t.Rollback != nil && !t.Rollback.Reported:
-		to = t.Rollback.To
-	case t.Paused != nil && t.Paused.Cause == api.PauseLost:
-		to = t.Paused.SavedAt
-	default:
-		return nil
-	}
-	e.Say("task %s has lost its container, so its files are those of %s", cli.Cell(t.ID), cli.When(to, time.Now()))
+	saved := cli.When(t.Paused.SavedAt, time.Now())
+	e.Say("task %s has lost its container, so its files are those of %s", cli.Cell(t.ID), saved)
 	if t.Rollback != nil && t.Rollback.Reason != "" {
 		e.Say("the container has ended because: %s", cli.Printable(t.Rollback.Reason))
 	}
-	return client.Sandbox(t.ID).AcknowledgeRollback(ctx, t.Rollback)
+	return nil
 }
 
 // withChange completes a command that pauses or resumes its tasks, and prints how long each stays that way.

@@ -62,7 +62,10 @@ func showSandbox(s cli.Sheet, t *api.Task, now time.Time) {
 		s.Line("Saved every", t.Spec.SaveEvery.String())
 	}
 	s.Line("Last save failed", t.SaveError)
-	if r := t.Rollback; r != nil {
+	if r := t.Rollback; r != nil && r.FilesKept {
+		s.Line("Processes ended", cli.When(r.At, now))
+		s.Line("Ended because", r.Reason)
+	} else if r != nil {
 		s.Line("Container lost", cli.When(r.At, now))
 		s.Line("Lost because", r.Reason)
 		s.Line("Went back to", cli.When(r.To, now))

@@ -70,6 +70,9 @@ func (h *Resource) inside(serve func(http.ResponseWriter, *route.Request, contai
 			return err
 		}
 		r.Task = t.ID
+		if !t.Spec.Exec && t.Ending() {
+			return h.Sandboxes.Dialer.NotRunning(t.ID, t)
+		}
 		if !t.Spec.Exec {
 			return &api.Problem{Code: api.CodeNoExec, Task: string(t.ID),
 				Detail: `the task takes no commands, files or connections while it runs; submit it with "exec":true or "idle":true`}
@@ -87,7 +90,9 @@ func (h *Resource) inside(serve func(http.ResponseWriter, *route.Request, contai
 				refused.Message += "; the sandbox was paused or moved, which has ended all earlier commands"
 			}
 		}
-		return tunnel.Problem(err)
+		err = tunnel.Problem(err)
+		h.noteCutOff(r, t, err)
+		return err
 	}
 }
 
@@ -106,6 +111,18 @@ func (h *Resource) tellRollback(r *route.Request, t *task.Task) error {
 		return &api.Problem{Code: api.CodeRestarted, Task: string(t.ID), Detail: t.Rollback.Explain()}
 	}
 	return err
+}
+
+// noteCutOff counts the error of a command or a write as the report of the move or pause that has cut it off. Its caller
+// learns from that error that the processes have ended, and would not expect the next try to fail too.
+func (h *Resource) noteCutOff(r *route.Request, before *task.Task, err error) {
+	if r.Method == http.MethodGet || !errors.Is(err, &api.Problem{Code: api.CodeRestarted}) {
+		return
+	}
+	now := h.State.Snapshot().Task(before.ID)
+	if now != nil && now.RolledBackSince(before) && now.Rollback.FilesKept {
+		_ = h.tellRollback(r, now) // The caller gets err instead.
+	}
 }
 
 // awaitRestart fails a call that has had to wait for a start command which has failed. Calls about an earlier command do not

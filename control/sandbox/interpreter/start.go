@@ -35,7 +35,7 @@ func (c Client) script() []byte {
 	}
 	setup := map[string]any{"key": c.key(), "port": portdomain.InterpreterPort, "grace": grace.Seconds(),
 		"memory":  api.Size(c.task.Spec.Resources.Memory).String(),
-		"resumed": number(c.task.OutlivedContainer() || c.task.ForkOf != ""), "rolled_back": number(c.task.Rollback != nil)}
+		"resumed": number(c.task.OutlivedContainer() || c.task.ForkOf != ""), "rolled_back": number(c.task.Rollback.LostChanges())}
 	// JSON with only strings and numbers can always be encoded, and is valid Python.
 	arguments, _ := json.Marshal([]any{"ecs_events ecs_answer ecs_context ecs_record ecs_server", sources, setup})
 	return fmt.Appendf(nil, "%sboot(*%s)\n", sources["boot"], arguments)
@@ -83,7 +83,7 @@ func (c Client) start(ctx context.Context) error {
 	defer cancel()
 	for _, name := range []string{"python3", "python"} {
 		out, err := c.service.Commands(c.task).RunAndFollow(ctx, sandbox.Command{Name: "ecs-interpreter-" + rand.Text(), Stdin: c.script(), Timeout: startWithin,
-			Argv: []string{name, "-I", "-", "ecs-interpreter"}})
+			Argv: []string{name, "-I", "-", sandbox.InterpreterMark}})
 		if err == nil {
 			return awaitExit(out)
 		}

@@ -109,6 +109,7 @@ func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCau
 				return errResumed
 			}
 			f.note.Cause = cause
+			f.note.Busy = frozen.Busy()
 			if err := s.record(ctx, f.note); err != nil {
 				return err
 			}

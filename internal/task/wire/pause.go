@@ -24,7 +24,7 @@ func fromSaved(s *task.Saved) *ecsv1.Saved {
 		return nil
 	}
 	return &ecsv1.Saved{Digest: s.Digest, Platform: s.Platform, At: FromTime(s.At), Cause: string(s.Cause), Attempt: int32(s.Attempt), Freeze: s.Freeze,
-		Running: s.Running}
+		Running: s.Running, Busy: s.Busy}
 }
 
 func toSaved(m *ecsv1.Saved) *task.Saved {
@@ -32,7 +32,7 @@ func toSaved(m *ecsv1.Saved) *task.Saved {
 		return nil
 	}
 	return &task.Saved{Digest: m.GetDigest(), Platform: m.GetPlatform(), At: ToTime(m.GetAt()), Cause: task.PauseCause(m.GetCause()),
-		Attempt: int(m.GetAttempt()), Freeze: m.GetFreeze(), Running: m.GetRunning()}
+		Attempt: int(m.GetAttempt()), Freeze: m.GetFreeze(), Running: m.GetRunning(), Busy: m.GetBusy()}
 }
 
 func fromRollback(r *task.Rollback) *ecsv1.Rollback {
@@ -40,7 +40,7 @@ func fromRollback(r *task.Rollback) *ecsv1.Rollback {
 		return nil
 	}
 	return &ecsv1.Rollback{At: FromTime(r.At), To: FromTime(r.To), Attempt: int32(r.Attempt), Told: r.Told,
-		Reason: r.Reason}
+		Reason: r.Reason, FilesKept: r.FilesKept}
 }
 
 func toRollback(m *ecsv1.Rollback) *task.Rollback {
@@ -48,5 +48,5 @@ func toRollback(m *ecsv1.Rollback) *task.Rollback {
 		return nil
 	}
 	return &task.Rollback{At: ToTime(m.GetAt()), To: ToTime(m.GetTo()), Attempt: int(m.GetAttempt()), Told: m.GetTold(),
-		Reason: m.GetReason()}
+		Reason: m.GetReason(), FilesKept: m.GetFilesKept()}
 }

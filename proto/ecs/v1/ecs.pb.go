@@ -402,6 +402,7 @@ type Saved struct {
 	Attempt       int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Freeze        int64                  `protobuf:"varint,6,opt,name=freeze,proto3" json:"freeze,omitempty"`
 	Running       bool                   `protobuf:"varint,260,opt,name=running,proto3" json:"running,omitempty"` // since log version 9
+	Busy          bool                   `protobuf:"varint,7,opt,name=busy,proto3" json:"busy,omitempty"`         // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +486,13 @@ func (x *Saved) GetRunning() bool {
 	return false
 }
 
+func (x *Saved) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
+}
+
 // Rollback describes the last time that a sandbox went back to its saved files; see task.Rollback.
 type Rollback struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -492,7 +500,8 @@ type Rollback struct {
 	To            int64                  `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	Attempt       int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Told          bool                   `protobuf:"varint,4,opt,name=told,proto3" json:"told,omitempty"`
-	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"` // since log version 10
+	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                         // since log version 10
+	FilesKept     bool                   `protobuf:"varint,6,opt,name=files_kept,json=filesKept,proto3" json:"files_kept,omitempty"` // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -560,6 +569,13 @@ func (x *Rollback) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Rollback) GetFilesKept() bool {
+	if x != nil {
+		return x.FilesKept
+	}
+	return false
 }
 
 // Pause describes a paused sandbox.
@@ -5642,6 +5658,7 @@ type NoteSaved struct {
 	Freeze        int64                  `protobuf:"varint,4,opt,name=freeze,proto3" json:"freeze,omitempty"`
 	At            int64                  `protobuf:"varint,260,opt,name=at,proto3" json:"at,omitempty"`           // since log version 9
 	Running       bool                   `protobuf:"varint,261,opt,name=running,proto3" json:"running,omitempty"` // since log version 9
+	Busy          bool                   `protobuf:"varint,5,opt,name=busy,proto3" json:"busy,omitempty"`         // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5714,6 +5731,13 @@ func (x *NoteSaved) GetAt() int64 {
 func (x *NoteSaved) GetRunning() bool {
 	if x != nil {
 		return x.Running
+	}
+	return false
+}
+
+func (x *NoteSaved) GetBusy() bool {
+	if x != nil {
+		return x.Busy
 	}
 	return false
 }
@@ -19981,6 +20005,7 @@ type SavedPiece struct {
 	// Agents before log version 9 name none, and send all changes.
 	Layers        []string `protobuf:"bytes,250,rep,name=layers,proto3" json:"layers,omitempty"`
 	Unchanged     bool     `protobuf:"varint,251,opt,name=unchanged,proto3" json:"unchanged,omitempty"` // this is the only message
+	Busy          bool     `protobuf:"varint,4,opt,name=busy,proto3" json:"busy,omitempty"`             // see task.Saved; only for Saves.Suspend
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20046,6 +20071,13 @@ func (x *SavedPiece) GetLayers() []string {
 func (x *SavedPiece) GetUnchanged() bool {
 	if x != nil {
 		return x.Unchanged
+	}
+	return false
+}
+
+func (x *SavedPiece) GetBusy() bool {
+	if x != nil {
+		return x.Busy
 	}
 	return false
 }
@@ -20467,7 +20499,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"held_since\x18F \x01(\x03R\theldSince\x12\x1f\n" +
 	"\vreleased_at\x18G \x01(\x03R\n" +
 	"releasedAt\x12\x19\n" +
-	"\bheld_for\x18H \x01(\x03R\aheldFor\"\xae\x01\n" +
+	"\bheld_for\x18H \x01(\x03R\aheldFor\"\xc2\x01\n" +
 	"\x05Saved\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x0e\n" +
@@ -20475,13 +20507,16 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x16\n" +
 	"\x06freeze\x18\x06 \x01(\x03R\x06freeze\x12\x19\n" +
-	"\arunning\x18\x84\x02 \x01(\bR\arunning\"p\n" +
+	"\arunning\x18\x84\x02 \x01(\bR\arunning\x12\x12\n" +
+	"\x04busy\x18\a \x01(\bR\x04busy\"\x8f\x01\n" +
 	"\bRollback\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x03R\x02to\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x12\n" +
 	"\x04told\x18\x04 \x01(\bR\x04told\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"K\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"files_kept\x18\x06 \x01(\bR\tfilesKept\"K\n" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -20969,14 +21004,15 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"allowHosts\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\x04R\x05after\x12$\n" +
 	"\rreplace_rules\x18\xa2\x02 \x01(\bR\freplaceRules\x126\n" +
-	"\fheader_rules\x18\xa3\x02 \x03(\v2\x12.ecs.v1.HeaderRuleR\vheaderRules\"\xa2\x01\n" +
+	"\fheader_rules\x18\xa3\x02 \x03(\v2\x12.ecs.v1.HeaderRuleR\vheaderRules\"\xb6\x01\n" +
 	"\tNoteSaved\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x16\n" +
 	"\x06freeze\x18\x04 \x01(\x03R\x06freeze\x12\x0f\n" +
 	"\x02at\x18\x84\x02 \x01(\x03R\x02at\x12\x19\n" +
-	"\arunning\x18\x85\x02 \x01(\bR\arunning\"M\n" +
+	"\arunning\x18\x85\x02 \x01(\bR\arunning\x12\x12\n" +
+	"\x04busy\x18\x05 \x01(\bR\x04busy\"M\n" +
 	"\x0eNotePauseError\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"8\n" +
@@ -22184,14 +22220,15 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"unused_for\x18\x8e\x02 \x01(\x03R\tunusedFor\"*\n" +
 	"\fUnusedAnswer\x12\x1a\n" +
-	"\bduration\x18\x01 \x01(\x03R\bduration\"\x97\x01\n" +
+	"\bduration\x18\x01 \x01(\x03R\bduration\"\xab\x01\n" +
 	"\n" +
 	"SavedPiece\x12%\n" +
 	"\x04base\x18\x01 \x01(\v2\x11.ecs.v1.SavedBaseR\x04base\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
 	"\x06freeze\x18\x03 \x01(\x03R\x06freeze\x12\x17\n" +
 	"\x06layers\x18\xfa\x01 \x03(\tR\x06layers\x12\x1d\n" +
-	"\tunchanged\x18\xfb\x01 \x01(\bR\tunchanged\"\x99\x01\n" +
+	"\tunchanged\x18\xfb\x01 \x01(\bR\tunchanged\x12\x12\n" +
+	"\x04busy\x18\x04 \x01(\bR\x04busy\"\x99\x01\n" +
 	"\tSavedBase\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x16\n" +

@@ -157,10 +157,10 @@ class Restarted(Conflict):
 
 
 class RolledBack(Conflict):
-    """The sandbox has lost its container, and all changes since its last save.
+    """A crash, a move or an automatic pause has ended the sandbox's processes, whose work may be incomplete.
 
-    The message names the time of that save. Only the first call after the loss raises this error. That call has had no
-    effect, and you can repeat it.
+    After a crash, all changes since the last save are lost too, and the message names the time of that save. Only the
+    first call after the loss raises this error. That call has had no effect, and you can repeat it.
     """
 
 

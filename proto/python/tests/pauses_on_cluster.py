@@ -29,6 +29,16 @@ class Pauses(Case):
         self.assertEqual(box.task.wait(60).outcome, "cancelled")
         self.assertRaises(ecs.NotRunning, box.resume)
 
+    def test_an_automatic_pause_reports_a_background_job_once(self) -> None:
+        with self.client.sandbox(IMAGE, on_deadline="pause", auto_resume=True) as box:
+            box.run("sleep 300 >/dev/null 2>&1 &")
+            box.set_deadline(1)
+            give_up = time.monotonic() + 60
+            while not box.task.status().get("paused") and time.monotonic() < give_up:
+                time.sleep(0.1)
+            self.assertRaisesRegex(ecs.RolledBack, "their work may be incomplete", box.run, "true")
+            self.assertTrue(box.run("true").ok)
+
     def test_failing_saves_are_logged_once(self) -> None:
         with self.client.sandbox(IMAGE, save_every=1) as box, self.assertLogs("ecs") as logs:
             box.run("touch /.wh.x")

@@ -108,6 +108,9 @@ func move(ctx context.Context, t *testing.T, client *api.Client, box *api.Sandbo
 	if task, err = client.Move(ctx, box.ID()); err != nil || task.Moves != 1 {
 		t.Fatalf("got the task %+v, want it moved once: %v", task, err)
 	}
+	if _, err := box.Stat(ctx, "/"); !errors.Is(err, &api.Problem{Code: api.CodeRolledBack}) {
+		t.Fatalf("got %v, want to learn that the move has ended the sandbox's command", err)
+	}
 	hasItsFile(ctx, t, box)
 }
 

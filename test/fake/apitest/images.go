@@ -87,6 +87,9 @@ func (s suspension) Freeze() int64 { return s.saves.freezes.Add(1) }
 // Layers implements relay.Suspension.
 func (suspension) Layers() []string { return nil }
 
+// Busy implements relay.Suspension.
+func (suspension) Busy() bool { return false }
+
 // End implements relay.Suspension.
 func (s suspension) End() error {
 	return s.saves.world.Apply(state.Finish{AttemptID: s.attempt, Result: task.Result{Outcome: task.Paused}}).Err

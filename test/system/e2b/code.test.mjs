@@ -267,6 +267,7 @@ u.urlopen("http://127.0.0.1:49999/" + "0" * 64, b'{"op":"run","context":"python"
     assert.ok((await box.getInfo()).endAt > endAt);
     assert.equal(await value('x'), '18');
     await until('the sandbox is paused', async () => (await box.getInfo()).state === 'paused');
+    assert.equal((await box.runCode('x', long)).error.name, 'RolledBack', 'the pause has ended the background command');
   });
 
   await t.test('the end of the sandbox is reported', async () => {
