@@ -40,7 +40,7 @@ func (g *Guard) Refusal(addr netip.Addr) task.HostRefusal {
 	}
 	isLocal := slices.ContainsFunc(g.local, func(n netip.Prefix) bool { return n.Contains(addr) })
 	switch {
-	case isLocal, cloudaddr.Contains(addr):
+	case isLocal, addr.IsLoopback(), cloudaddr.Contains(addr):
 		return task.HostLocal
 	case !addr.IsGlobalUnicast(), !g.rules.Permits(addr):
 		return task.HostDenied
