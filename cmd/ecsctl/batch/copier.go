@@ -45,10 +45,10 @@ func (c *copier) checkInput(in *input) error {
 // continues. client is nil for a dry run.
 func (c *copier) checkNewBatch(ctx context.Context, client *api.Client, key string) error {
 	used, err := c.folders.Survey()
-	if err != nil || !used || key != "" && client == nil {
+	if err != nil || !used || key != "" && client == nil && c.folders.MayContinue(key) {
 		return err
 	}
-	if key == "" {
+	if key == "" || client == nil {
 		return c.folders.Admit(folder.Run{})
 	}
 	found, _, err := list(ctx, client, api.BatchListOptions{}, 1, func(b *api.Batch) bool { return b.IdempotencyKey == key })
@@ -81,13 +81,6 @@ func (c *copier) admit(ctx context.Context, client *api.Client, id string) error
 // checkResults is checkNewBatch for an existing batch, and checkInput for its items that have ended. The others are
 // checked when they are copied.
 func (c *copier) checkResults(ctx context.Context, client *api.Client, b *api.Batch) error {
-	used, err := c.folders.Survey()
-	if used {
-		err = c.admit(ctx, client, b.ID)
-	}
-	if err != nil {
-		return err
-	}
 	for after := 0; len(c.folders.Names()) > 0 && after < ended(b.Counts); {
 		page, err := client.BatchResults(ctx, b.ID, api.ResultOptions{After: after, MaxInline: new(api.Size)})
 		if err != nil {
@@ -103,7 +96,10 @@ func (c *copier) checkResults(ctx context.Context, client *api.Client, b *api.Ba
 		}
 		after = page.Next
 	}
-	return nil
+	if used, err := c.folders.Survey(); !used {
+		return err
+	}
+	return c.admit(ctx, client, b.ID)
 }
 
 // places returns where the files of an item go. A retried item gets the places that it had in the first batch.

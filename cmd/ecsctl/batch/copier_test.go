@@ -3,7 +3,6 @@ package batch
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -85,7 +84,7 @@ func TestAFolderDoesNotMixTwoRuns(t *testing.T) {
 	named := []string{"r/b/old", "", "r/README", "", "r/.ecs-results", recorded(otherID, "b", "b", "b/old")}
 	for _, c := range []struct {
 		files          []string
-		command, after string // after is the files after --replace-results, or "" if that is refused too
+		command, after string // after is the files after --replace-results
 	}{
 		{numbered, "run --output /out:r i", "r/000000/page r/202701/mine r/README"},
 		{numbered, "results --output /out:r --last", "r/000000/page r/202701/mine r/README"},
@@ -94,17 +93,16 @@ func TestAFolderDoesNotMixTwoRuns(t *testing.T) {
 		{listed, "retry --output /out:r --last", "mine r/000000/page r/000001/mine r/202701/mine r/README"},
 		{named, "run --output /out:r/{} i", "r/README r/a/page"},
 		{[]string{"r/a.md", "", "r/README", ""}, "run --output /out/page:r/{}.md i", "r/README r/a.md"},
-		{[]string{"r/a.md", "", "r/b.md", ""}, "run --output /out/page:r/{}.md i", ""},
 	} {
 		inDirectoryWith(t, c.files...)
 		before, s, args := visibleFiles(), leavingAPage(t, exited(0, 0, "", "")), strings.Fields(c.command)
 		_, stderr, status := s.run("a", args...)
-		if mentions(t, stderr, "another run", "--replace-results"); status == 0 || len(s.keys) > 0 || visibleFiles() != before {
+		if mentions(t, stderr, "another run", "-results"); status == 0 || len(s.keys) > 0 || visibleFiles() != before {
 			t.Errorf("%s: got status %d after %d submissions, and %s", c.command, status, len(s.keys), visibleFiles())
 		}
 		for range 2 { // the second round must not take the user's files for results
 			_, stderr, status = s.run("a", slices.Insert(args, 1, "--replace-results")...)
-			if got := visibleFiles(); got != cmp.Or(c.after, before) || (status == 0) != (c.after != "") {
+			if got := visibleFiles(); got != c.after || status != 0 {
 				t.Errorf("%s with the flag: got %s with status %d: %s", c.command, got, status, stderr)
 			}
 		}
@@ -113,13 +111,21 @@ func TestAFolderDoesNotMixTwoRuns(t *testing.T) {
 
 func TestAFolderTakesTheResultsThatBelongThere(t *testing.T) {
 	for command, files := range map[string][]string{
-		"run --output /out:r/{} i":                {"r/README", "", "r/b", ""},
-		"run --output /out:r/{}.json i":           {"r/a.txt", "", "r/.ecs-results", recorded(otherID, "a.txt", "a.txt")},
-		"run --output /out:r i":                   {"r/.ecs-results", recorded(otherID, "000000", "000000/deleted")},
-		"run --keep-results --output /out:r/{} i": {"r/b", "", "r/.ecs-results", recorded(otherID, "b", "b")},
-		"run --key k --output /out:r i":           {"r/000000/page", ""},
-		"retry --last --output /out:r":            {"r/000000/page", ""},
-		"results --last --output /out:r":          {"r/000000/mine", "", "r/000000/page", "", "r/.ecs-results", recorded(id, "000000", "000000/page")},
+		"run --output /out:r/{} i":                               {"r/README", "", "r/.ecs-results", ""},
+		"run --output /out:{} i":                                 {"README", "", "src/b", ""},
+		"run --output /out:r/{}/ i":                              {"r/README", ""},
+		"run --input l.txt --output /out:{}.txt i":               {"l.txt", "a", "src/b.txt", ""},
+		"run --dry-run --file r/{}/in:/in --output /out:r/{}/ i": {"r/a/in", ""},
+		"run --dry-run --file r/{}:/in --output /out:r/{} i":     {"r/a", ""},
+		"run --key k --output /out/page:r/{} i":                  {"r/a", ""},
+		"retry --last --output /out/page:r/{}":                   {"r/arg0", ""},
+		"run --replace-results --file .:/src --output /out:r i":  {"r/.ecs-results", recorded(otherID, "b", "b"), "r/b", ""},
+		"run --output /out:r/{}.json i":                          {"r/a.txt", "", "r/.ecs-results", recorded(otherID, "a.txt", "a.txt")},
+		"run --output /out:r i":                                  {"r/.ecs-results", recorded(otherID, "000000", "000000/deleted")},
+		"run --keep-results --output /out:r/{} i":                {"r/b", "", "r/.ecs-results", recorded(otherID, "b", "b")},
+		"run --key k --output /out:r i":                          {"r/000000/page", ""},
+		"retry --last --output /out:r":                           {"r/000000/page", ""},
+		"results --last --output /out:r":                         {"r/000000/mine", "", "r/000000/page", "", "r/.ecs-results", recorded(id, "000000", "000000/page")},
 	} {
 		inDirectoryWith(t, files...)
 		s := leavingAPage(t, exited(0, 0, "", ""))

@@ -60,7 +60,7 @@ A NAME stands for the newest run of that name, and implies --retries, as --csv d
 		if err := how.copier.folders.Create(); err != nil {
 			return err
 		}
-		if err := how.copier.folders.Begin(b.ID); err != nil {
+		if err := how.copier.folders.Begin(b.ID, b.IdempotencyKey); err != nil {
 			return err
 		}
 		return s.follow(ctx, b)

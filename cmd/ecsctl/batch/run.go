@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 	"ecs/cmd/ecsctl/batch/pattern"
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/internal/pack"
 	"ecs/cmd/ecsctl/run"
 	"ecs/proto/api"
 )
@@ -118,6 +120,7 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 	}
 	request.Parallel, request.Rate, request.Halt = r.pace.parallel, r.pace.rate, r.pace.halt
 	request.Columns = p.header()
+	r.how.copier.folders.Inputs = r.localInputs(p)
 	if p.count() == 0 {
 		return r.runNothing(ctx, client, p, request, args)
 	}
@@ -152,6 +155,35 @@ func (r *runner) run(ctx context.Context, client *api.Client, args []string) err
 		}
 		return b, err
 	})
+}
+
+// localInputs yields the files and directories that the batch reads, and whether each is sent after the submission.
+func (r *runner) localInputs(p *plan) iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		for _, name := range slices.Concat(r.source.inputs, r.source.tables) {
+			if name == "-" {
+				name = "/dev/stdin" // on Linux, a link to the file
+			}
+			if !yield(name, false) {
+				return
+			}
+		}
+		for _, value := range r.template.Files() {
+			if shared, err := pack.Parse(value); err == nil && !yield(shared.Src, r.template.LaterFiles() != nil) {
+				return
+			}
+		}
+		if p.files == nil {
+			return
+		}
+		for _, item := range p.records {
+			for _, flag := range p.files.flags {
+				if !yield(flag.fill(item.Values).Src, true) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // runNothing records a run without items, so that nobody takes the previous run for the newest.

@@ -37,7 +37,7 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 		return err
 	}
 	accepted <- b.ID
-	if err := how.copier.folders.Begin(b.ID); err != nil { // only now, so that a refused batch deletes nothing
+	if err := how.copier.folders.Begin(b.ID, key); err != nil { // only now, so that a refused batch deletes nothing
 		return s.brokeOff(ctx, b, err)
 	}
 	if b.Warning != "" {

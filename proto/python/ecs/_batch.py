@@ -38,8 +38,6 @@ STORE_WITHIN = 600.0
 IN_MEMORY = 16 << 20
 """How many bytes of a request, or of results that wait for their turn, are kept before a temporary file is used."""
 
-_downloaded: set[str] = set()  # the batches whose files this program has saved with the argument `download`
-
 
 @dataclasses.dataclass(frozen=True)
 class BatchStatus:
@@ -96,6 +94,7 @@ class Batch:
         self._path = path("batches", id)
         self._missing_files_key: str | None = None  # the idempotency key of a submission that still sends files
         self._outdates_files = False  # whether it is a retry whose files should replace ones that were saved
+        self._items = 0  # as the last page of results has counted them
         self._halt_is_known = False
         self._pause_is_known = False
         self._last_warning = ""
@@ -179,7 +178,7 @@ class Batch:
         merges = bool(self._name) if retries is None else retries
         self._run(current=True)
         folders.admit(lambda: run_of(self._transport, self.id))
-        if self._outdates_files and not download and not unsuccessful and self.id not in _downloaded:
+        if self._outdates_files and not download and not unsuccessful and self.id not in self._transport.downloaded:
             warnings.warn(
                 f"the files of the retry {self.id} are not saved, so the local ones are still those of the earlier "
                 "run; to replace them, use results(download=...)", stacklevel=2,
@@ -187,7 +186,12 @@ class Batch:
 
         def results() -> Generator[Result, None, None]:
             folders.begin(self.id)
-            yield from self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=merges)
+            each = self._results(ordered, folders, after, unsuccessful=unsuccessful, retries=merges)
+            with contextlib.closing(each):
+                for count, result in enumerate(each, after + 1):
+                    if count == self._items:  # zip never asks for more after the last result
+                        folders.check(self.id)
+                    yield result
             folders.check(self.id)
 
         return results()
@@ -274,14 +278,14 @@ class Batch:
                     return last
             raise
         batch = Batch(self._transport, record["id"])
-        batch._outdates_files = self._outdates_files or self.id in _downloaded
+        batch._outdates_files = self._outdates_files or self.id in self._transport.downloaded
         with owning(batch, keep=idempotency_key is not None):
             pass_on_warning(record)
         return batch
 
     def _results(self, ordered: bool, folders: Folders, after: int = 0, **flags: bool) -> Generator[Result, None, None]:
         if folders.paths:
-            _downloaded.add(self.id)
+            self._transport.downloaded.add(self.id)
         results = self._as_they_end(folders, after, {name: "true" for name, on in flags.items() if on})
         return self._in_order(results) if ordered else (result for result, _ in results)
 
@@ -292,6 +296,7 @@ class Batch:
             query = {"after": str(after), **flags}
             page = self._transport.call(Request("GET", self._path + "/results", query), hold=HOLD)
             self._tell_of_pause(page)
+            self._items = page["counts"]["items"]
             for record in page["results"] or ():
                 result = Result(self._transport, record, record.get("task"), self.id)._prefetch()
                 folders.save(result)

@@ -253,7 +253,7 @@ class Client:
         becomes a single file name. If the local path has no braces, the items get the directories `000000`, `000001`
         and so on. Equal or nested destinations raise ValueError before anything runs. Results of another run in the
         folder raise FileExistsError, unless `replace_results` deletes them or `keep_results` accepts them. If files of
-        a successful item are missing, the loop raises FilesIncomplete at its end.
+        a successful item are missing, the loop raises FilesIncomplete in place of the last result.
 
         **Order.** Results come in the order of the inputs, or with `ordered=False` as the items end. Results that
         arrive before their turn wait in a temporary file, which takes at most twice their size plus 16 MiB. The first
@@ -316,8 +316,7 @@ class Client:
         with contextlib.closing(Submission(image, command, parallel, options, folders)) as submission:
             if submission.read(inputs, placeholder, items.append):
                 submission.check_files()
-        if idempotency_key is None:  # only the cluster knows which batch a key continues
-            folders.admit(Run)
+            folders.admit(lambda: folders.guess_run(idempotency_key), submission.sources())
         return items
 
     def batch(self, id: str) -> Batch:

@@ -5,24 +5,22 @@ from __future__ import annotations
 import os
 import posixpath
 import re
-import sys
 import tempfile
-import unicodedata
 import urllib.parse
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from ._errors import FilesIncomplete, OutputLost
 from ._extract import check_names
 from ._options import LocalPath
 from ._pattern import Pattern, find_column, listed
+from ._places import OTHER_NAMES, Inputs, Places
 from ._record import NAME, Entry, Record
 from ._result import Result
 from ._runs import Contents, Run
 
 _PLACE = re.compile(r"\{([^{}]*)\}")
 _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]+://")
-_OTHER_NAMES = "name the results after something else, or leave out the braces to number them"
 
 
 class Folders:
@@ -42,44 +40,49 @@ class Folders:
         self._folders = {path: _Folder(os.fspath(local)) for path, local in (download or {}).items()}
         self.paths = list(self._folders)
         self.columns = [name for folder in self._folders.values() for name in folder.below.names if name]
-        self._owners: dict[str, int] = {}  # the item to which each place belongs
-        self._inside: dict[str, set[int]] = {}  # up to two of the items that have places below each directory
+        self._places = Places()
         self._problems: list[str] = []
         self._replace, self._keep = replace, keep
-        self._taken: dict[str, list[str]] = {path: [] for path in self.paths}  # the named places that exist already
         self._contents: dict[str, Contents] = {}  # for each path; set by `admit`
-        self._run, self._batch = Run(), ""
+        self._run, self._batch, self._key = Run(), "", ""
         self._mixed = ""  # the first file that an earlier run of an item has left among its new ones
 
     def places(self, index: int, name: str, cells: Mapping[str, str]) -> dict[str, str]:
         """Return where each path of an item goes, and reserve these places. It may be called again for an item."""
         places = {path: folder.place(index, name, cells) for path, folder in self._folders.items()}
         if any(folder.below.names for folder in self._folders.values()):  # numbers can't collide
-            for path, place in places.items():
-                self._reserve(index, place)
-                if not self._contents and self._folders[path].below.names and os.path.lexists(place):
-                    self._taken[path].append(place)
+            for place in places.values():
+                self._places.reserve(index, place)
         return places
 
-    def admit(self, find_run: Callable[[], Run]) -> None:
-        """Raise FileExistsError if a folder has results of another run than the one that `find_run` returns.
+    def admit(self, find_run: Callable[[], Run | None], sources: Iterable[tuple[str, bool]] = ()) -> None:
+        """Raise FileExistsError if a folder has results of another run than the one that `find_run` returns, if any.
 
-        For a new batch, `places` must have been called for all items. Nothing is changed.
+        For a new batch, `places` must have been called for all items. `sources` is as for Inputs. Nothing is changed.
         """
         records = {base: Record(base) for base in {folder.base for folder in self._folders.values()}}
+        inputs = Inputs(sources)
         for path, folder in self._folders.items():
-            self._contents[path] = Contents(records[folder.base], folder.below, self._taken[path])
-        if not self._keep and any(contents.is_used for contents in self._contents.values()):
-            self._run = find_run()
+            self._contents[path] = Contents(records[folder.base], folder.below, self._places, inputs)
+        if not self._keep and any(contents.is_used for contents in self._contents.values()) and (run := find_run()):
+            self._run = run
             for contents in self._contents.values():
-                contents.admit(self._run, self._replace)
+                contents.admit(run, self._replace, len(self.paths))
 
-    def begin(self, batch: str) -> None:
+    def guess_run(self, key: str | None) -> Run | None:
+        """Stand in for `find_run` without the cluster. Return None if an idempotency key may continue a batch here."""
+        records = [contents.record for contents in self._contents.values()]
+        if key and (any(key in record.keys for record in records) or not any(record.entries for record in records)):
+            return None
+        return Run()
+
+    def begin(self, batch: str, key: str | None = None) -> None:
         """Name the batch whose files will be saved, and delete the results of other runs if the caller wants that."""
-        self._batch = batch
+        continues = bool(self._run.batches)
+        self._batch, self._key = batch, key or ""
         self._run.batches.add(batch)
-        for contents in self._contents.values() if self._replace else ():
-            contents.record.forget(contents.others(self._run))
+        for contents in self._contents.values():
+            contents.begin(contents.others(self._run) if self._replace else [], continues)
 
     def create(self) -> None:
         """Make the directories, or raise OSError if nothing can be written there."""
@@ -91,7 +94,7 @@ class Folders:
         """Save the files of an item. Those that are missing do not keep the other items from being saved."""
         places = self.places(result.index, result.name, result.cells)
         names = {path: self._contents[path].record.name(place) for path, place in places.items()}
-        earlier = {path: self._contents[path].record.left(name) for path, name in names.items()}
+        earlier = {path: self._contents[path].left(name) for path, name in names.items()}
         arrived: list[str] = []
         is_whole, problems = False, len(self._problems)
         try:
@@ -105,12 +108,12 @@ class Folders:
     def _note(self, record: Record, entry: Entry, is_whole: bool) -> None:
         if self._replace and is_whole:
             record.remove(entry.stale)
-        entry.batch, entry.stale = self._batch, list(filter(record.has, entry.stale))
+        entry.batch, entry.key, entry.stale = self._batch, self._key, list(filter(record.has, entry.stale))
         if entry.files or entry.stale:
             record.add(entry)
         if is_whole and not self._mixed:
             self._mixed = record.first_file(entry.stale)
-            if self._mixed and not self._keep:  # zip never reaches the end of the results
+            if self._mixed and not self._keep:  # the loop may be left before `check`
                 warnings.warn(f"{self._mixed!r} is from another run, and lies among the new results")
 
     def _download(self, result: Result, places: Mapping[str, str], arrived: list[str]) -> None:
@@ -127,7 +130,7 @@ class Folders:
             # A task can leave a file where a directory is needed, which must not cancel the other items.
             except (FilesIncomplete, OutputLost, FileExistsError, NotADirectoryError) as error:
                 if result.ok:  # nobody expects the files of a failed item to be complete
-                    if not self._problems:  # zip never reaches the end of the results
+                    if not self._problems:  # the loop may be left before `check`
                         warnings.warn(str(error))
                     self._problems.append(str(error))
 
@@ -139,28 +142,14 @@ class Folders:
                 f"{max(mixed)!r} is from another run, and lies among the new results: to delete such files, "
                 f"loop over client.batch({batch!r}).results(retries=True, download=..., replace_results=True)"
             )
+        for contents in () if self._keep else self._contents.values():
+            if name := contents.late_stray(self._run, len(self.paths)):
+                self._problems.append(contents.unknown(name))
         if self._problems:
             more = f"; and {len(self._problems) - 1} more downloads are incomplete" if self._problems[1:] else ""
             error = FilesIncomplete(self._problems[0] + more, self._problems)
             error.batch = batch
             raise error
-
-    def _reserve(self, index: int, place: str) -> None:
-        key = os.path.normpath(place)
-        if sys.platform != "linux":  # the usual file systems there ignore these differences
-            key = unicodedata.normalize("NFC", key).lower()
-        if (other := self._owners.setdefault(key, index)) != index:
-            raise ValueError(f"download: the items {other} and {index} have the same name, {place!r}: {_OTHER_NAMES}")
-        nested = set(self._inside.get(key, ()))
-        while key != (key := os.path.dirname(key)):
-            nested.add(self._owners.get(key, index))
-            if len(self._inside.setdefault(key, set())) < 2:
-                self._inside[key].add(index)
-        if nested := nested - {index}:
-            raise ValueError(
-                f"download: the results of the items {min(nested)} and {index} would lie inside each other "
-                f"at {place!r}: {_OTHER_NAMES}"
-            )
 
 
 class _Folder:
@@ -188,7 +177,7 @@ class _Folder:
         for element in below.split("/"):
             is_too_long = len(os.fsencode(element)) > 255 or len(below) > 1024
             if element in ("", ".") or "\0" in element or is_too_long or below.lower().partition("/")[0] == NAME:
-                raise ValueError(f"download: {name[:80]!r} gives no possible name for a file: {_OTHER_NAMES}")
+                raise ValueError(f"download: {name[:80]!r} gives no possible name for a file: {OTHER_NAMES}")
             check_names([element])
             if os.path.islink(place := os.path.join(place, element)):  # an earlier task may have left it
                 raise ValueError(f"download: {place!r} is a link: remove it, or name another directory")

@@ -46,6 +46,10 @@ class ItemFiles:
         pickle.dump((index, files), self._list)
         self.count += 1
 
+    def all(self) -> Iterator[Files]:
+        """Yield the files of each item that has any."""
+        return itertools.islice(filter(None, self._of_each_item()), self.count)
+
     def send(self, batch: Batch, first: int, items: int) -> bool:
         """Send the files of the items from `first` on. Return False if the batch ends before that."""
         boundary = uuid.uuid4().hex

@@ -37,6 +37,7 @@ def owned_results(
                 if outage:
                     return
                 raise
-    if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
-        yield last
+    # zip never asks for more after the last result. That is no reason to cancel, and a later error would be lost.
     folders.check(id)
+    if last is not None:
+        yield last

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 NAME = ".ecs-results"
+_PARTIAL_MARK = "."  # the place of an entry which says that the folder had results before it had a record
 _FIRST_NUMBERS, _GAP = 100_000, 1000
 
 
@@ -20,6 +21,7 @@ class Entry:
 
     place: str
     batch: str = ""
+    key: str = ""  # the batch's idempotency key
     task: str = ""
     files: list[str] = dataclasses.field(default_factory=list)  # and directories
     stale: list[str] = dataclasses.field(default_factory=list)  # what earlier copies have left there
@@ -36,10 +38,17 @@ class Record:
         self._directory = directory
         self.entries: dict[str, Entry] = {}  # by place
         self.batches: set[str] = set()  # all that the file named when it was read
+        self.keys: set[str] = set()  # the same for idempotency keys
         for entry in self.scan():
             self.entries[entry.place] = entry
             self.batches.add(entry.batch)
-        self.unlisted = set(self._numbered()) - set(self.entries)  # as release 1.5.0 has left them
+            self.keys.add(entry.key)
+        # Whether files without an entry may be results too, as release 1.5.0 has left them.
+        self.is_partial = _PARTIAL_MARK in self.entries or not self.has(NAME)
+        numbered = list(self._numbered())
+        self.unlisted = set(numbered) - set(self.entries)
+        # These are clearly results if they begin with 000000, and lack only some failed items.
+        self.owns_unlisted = self.is_partial and "000000" in numbered and 2 * len(numbered) > int(numbered[-1]) + 1
 
     def local(self, name: str) -> str:
         """Return the path for a name of the record."""
@@ -75,29 +84,34 @@ class Record:
         for directory, directories, files in os.walk(self.local(place)):
             yield from (self.name(os.path.join(directory, name)) for name in directories + files)
 
-    def left(self, place: str) -> list[str]:
-        """Return what earlier copies have left at a place."""
-        if place in self.unlisted:
-            return [place, *self.below(place)]
-        entry = self.entries.get(place, Entry(place))
-        return entry.files + entry.stale
-
     def add(self, entry: Entry) -> None:
         """Append an entry to the file."""
         with open(self.local(NAME), "ab", buffering=0) as file:
             file.write(entry.line().encode())
 
-    def forget(self, places: list[str]) -> None:
-        """Delete the results at places."""
-        if not places:
-            return
-        for place in places:
-            self.remove(self.left(place))
-            self.entries[place] = Entry(place)  # what remains there is the user's
-            self.unlisted.discard(place)
+    def mark(self, continues: bool, has_unlisted: bool) -> bool:
+        """Keep the record partial while a run continues among results without an entry. Report whether it changed."""
+        before = len(self.entries)
+        if not continues:
+            self.entries.pop(_PARTIAL_MARK, None)
+        elif self.is_partial and has_unlisted:
+            self.entries[_PARTIAL_MARK] = Entry(_PARTIAL_MARK)
+        return len(self.entries) != before
+
+    def prune(self) -> bool:
+        """Drop the names that no longer exist, which the user may give to other files. Report whether there was one."""
+        before = self.entries
+        self.entries = {
+            place: dataclasses.replace(e, files=list(filter(self.has, e.files)), stale=list(filter(self.has, e.stale)))
+            for place, e in before.items() if self.has(place)
+        }
+        return self.entries != before
+
+    def rewrite(self) -> None:
+        """Replace the file with the entries."""
         temporary = self.local(f"{NAME}.{os.urandom(8).hex()}")
         with open(temporary, "xb") as file:
-            file.writelines(entry.line().encode() for entry in self.entries.values() if self.has(entry.place))
+            file.writelines(entry.line().encode() for entry in self.entries.values())
         os.replace(temporary, self.local(NAME))
 
     def remove(self, names: Iterable[str]) -> None:

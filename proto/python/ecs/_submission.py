@@ -28,7 +28,7 @@ from ._owning import owning
 from ._pace import pace_members
 from ._pack import Archive, list_entries
 from ._runs import continued_run
-from ._table import Row
+from ._table import Row, Table
 from ._template import PlannedItem, Template
 from ._transport import Transport, key_header
 
@@ -58,6 +58,7 @@ class Submission:
             if not any(_is_within(path, kept) for kept in outputs):
                 self._task["outputs"] = [kept for kept in outputs if not _is_within(kept, path)] + [path]
         self._files: Files = options.get("files") or {}
+        self._table_path = ""
         self._folders = folders
         self._lines: IO[bytes] = tempfile.SpooledTemporaryFile(IN_MEMORY)
         self._item_files = ItemFiles()
@@ -71,6 +72,7 @@ class Submission:
 
     def read(self, inputs: Iterable[Input], placeholder: str, each: Callable[[PlannedItem], None] | None = None) -> int:
         """Make an item of each input, and return their number. An error names the input."""
+        self._table_path = inputs.path if isinstance(inputs, Table) else ""
         inputs = as_rows(inputs, self._task, self._mistakes)
         values = _interrupt.foreign(each_input(inputs, self._task.get("command", ()), self._mistakes))
         first = list(itertools.islice(values, 1))
@@ -105,17 +107,24 @@ class Submission:
         """Raise an error if one of the files for all items is missing."""
         list_entries(self._files)
 
+    def sources(self) -> Iterator[tuple[str, bool]]:
+        """Yield the local paths that the batch reads, and whether each is read only after the submission."""
+        if self._table_path:
+            yield self._table_path, False
+        for index, files in enumerate(itertools.chain([self._files], self._item_files.all())):
+            yield from ((os.fsdecode(each), index > 0) for each in files.values() if not isinstance(each, bytes))
+
     def send(self, transport: Transport, key: str | None) -> Batch:
         """Return the batch when the cluster has all of it."""
         headers = {"Content-Type": "application/x-ndjson", **key_header(key)}
         large_files = self.announce_files()
-        self._folders.admit(lambda: continued_run(transport, key))
+        self._folders.admit(lambda: continued_run(transport, key), self.sources())
         self._folders.create()
         record = self._post(transport, headers, without=frozenset())
         batch = Batch(transport, record["id"])
         batch._missing_files_key = headers["Idempotency-Key"]
         with owning(batch, keep=key is not None):
-            self._folders.begin(batch.id)  # only now, so that a refused batch deletes nothing
+            self._folders.begin(batch.id, key)  # only now, so that a refused batch deletes nothing
             pass_on_warning(record)
             if record.get("state") != "finished":
                 is_awaited = record.get("state") == "uploading"

@@ -44,6 +44,7 @@ class Table(list[dict[str, str]]):
     """Rows with their header, which an empty table has too."""
 
     fieldnames: Sequence[str] = ()
+    path = ""  # of the file, which must not be taken for a result
 
 
 def _row(line: int, cells: Iterable[tuple[str, str]]) -> Row:
@@ -78,7 +79,9 @@ def read_table(
         lines = [line + "\n" for line in text.split("\n")]
         if told := _SEPARATOR_LINE.match(text):
             separator, lines[0] = separator or told[1], "\n"
-        return _rows(lines, breaks, _find_header(lines, separator, header_line), os.fspath(path))
+        table = _rows(lines, breaks, _find_header(lines, separator, header_line), os.fspath(path))
+        table.path = os.path.abspath(path)
+        return table
     except ValueError as error:
         raise ValueError(f"{os.fspath(path)}: {error}") from None
 

@@ -58,6 +58,7 @@ class Transport:
 
     def __init__(self, access: Access, patience: float) -> None:
         self.patience = patience
+        self.downloaded: set[str] = set()  # the batches whose files were saved with the argument `download`
         self._access = access
         self._endpoints = _endpoints(access) if access.secret else []
         self._last = 0  # the endpoint that has responded last

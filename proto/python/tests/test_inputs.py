@@ -292,8 +292,8 @@ class Downloads(Planned):
                 continue
             self.assertTrue(place.startswith("r/"), (name, place))
 
-    def test_missing_files_are_an_error_at_the_end(self):
+    def test_missing_files_are_an_error_at_the_last_result(self):
         results = self.client(self.node(STORED, page(4, 0, 1, 2, 3))).map("i", [], range(4), download={"/o": self.dir})
         with self.assertWarns(UserWarning):
-            self.assertEqual([next(results).index for _ in range(4)], [0, 1, 2, 3])
+            self.assertEqual([next(results).index for _ in range(3)], [0, 1, 2])
         self.assertRaisesRegex(ecs.FilesIncomplete, "3 more", next, results)

@@ -39,8 +39,10 @@ type folder struct {
 	below pattern.Pattern // an item's path in it, with slashes
 	names []string        // the columns in below, and "" for the line; none if the items are numbered
 
-	record *record  // of base; set by Survey
-	taken  []string // the places that exist already, relative to base; set by Places until Survey
+	// Survey sets these. The names are relative to base.
+	record *record
+	taken  []string // the named places of the run that have files without an entry
+	strays []string // the other names without an entry that fit the pattern
 }
 
 func parse(local string) folder {
@@ -145,9 +147,15 @@ func (f folder) shape() func(place string) bool {
 	if len(f.names) == 0 {
 		return func(string) bool { return true }
 	}
+	fits := f.fits()
+	return func(place string) bool { return isNumbered().MatchString(place) || fits(place) }
+}
+
+// fits returns a test for whether a name, relative to base, fits the pattern.
+func (f folder) fits() func(name string) bool {
 	quote := func(text string) string { return regexp.QuoteMeta(strings.ToValidUTF8(text, "\uFFFD")) }
 	expression := strings.TrimSuffix(f.below.Join(quote, func(string) string { return ".*" }), "/")
-	return regexp.MustCompile(`(?s)^(\d{6}|` + expression + ")$").MatchString
+	return regexp.MustCompile("(?s)^" + expression + "$").MatchString
 }
 
 // create makes base, and returns an error if nothing can be written there.

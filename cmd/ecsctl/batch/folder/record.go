@@ -21,11 +21,15 @@ import (
 // It has an entry in JSON on each line. The Python client reads and writes it too.
 const recordName = ".ecs-results"
 
+// partialMark is the place of an entry which says that the folder had results before it had a record.
+const partialMark = "."
+
 // entry says what was copied to one place. It supersedes earlier entries for that place. Its paths are relative
 // to the folder, and have slashes.
 type entry struct {
 	Place string   `json:"place"`
 	Batch string   `json:"batch,omitempty"`
+	Key   string   `json:"key,omitempty"` // the batch's idempotency key
 	Task  string   `json:"task,omitempty"`
 	Files []string `json:"files,omitempty"` // and directories
 	Stale []string `json:"stale,omitempty"` // what earlier copies have left there
@@ -38,8 +42,12 @@ type record struct {
 	dir     string
 	entries map[string]entry // by place; those that this command adds are only in the file
 	batches map[string]bool  // all that the file named when it was read
-	// unlisted are the numbered places without an entry, as release 1.5.0 has left them.
-	unlisted []string
+	keys    map[string]bool  // the same for idempotency keys
+	// isPartial says that files without an entry may be results too, as release 1.5.0 has left them.
+	isPartial bool
+	unlisted  []string // the numbered directories without an entry
+	// ownsUnlisted says that these are clearly results: they begin with 000000, and lack only some failed items.
+	ownsUnlisted bool
 }
 
 func (r *record) local(name string) string { return filepath.Join(r.dir, filepath.FromSlash(name)) }
@@ -67,24 +75,27 @@ func (r *record) scan(each func(entry)) error {
 }
 
 func readRecord(dir string) (*record, error) {
-	r := &record{dir: dir, entries: make(map[string]entry), batches: make(map[string]bool)}
-	if err := r.scan(func(e entry) { r.entries[e.Place], r.batches[e.Batch] = e, true }); err != nil {
+	r := &record{dir: dir, entries: make(map[string]entry), batches: make(map[string]bool), keys: make(map[string]bool)}
+	if err := r.scan(func(e entry) { r.entries[e.Place], r.batches[e.Batch], r.keys[e.Key] = e, true, true }); err != nil {
 		return nil, err
 	}
+	_, isMarked := r.entries[partialMark]
+	r.isPartial = isMarked || !r.has(recordName)
 	found, _ := os.ReadDir(dir) // Create says what is wrong with the directory
 	// A number far beyond the others, such as the month 202701, is a directory of the user.
 	const first, gap = 100_000, 1000
-	limit := first
+	limit, count, last := first, 0, 0
 	for _, each := range found {
 		number, _ := strconv.Atoi(each.Name())
 		if !each.IsDir() || !isNumbered().MatchString(each.Name()) || number >= limit {
 			continue
 		}
-		limit = max(limit, number+gap)
+		limit, count, last = max(limit, number+gap), count+1, number
 		if _, listed := r.entries[each.Name()]; !listed {
 			r.unlisted = append(r.unlisted, each.Name())
 		}
 	}
+	r.ownsUnlisted = r.isPartial && r.has("000000") && 2*count > last+1
 	return r, nil
 }
 
@@ -110,14 +121,30 @@ func (r *record) add(e entry) error {
 	return errors.Join(err, file.Close())
 }
 
-// rewrite replaces the file with the entries whose places exist.
+// prune drops the names that no longer exist, because the user may give them to other files. It reports whether
+// there were any.
+func (r *record) prune() (changed bool) {
+	isGone := func(name string) bool {
+		gone := !r.has(name)
+		changed = changed || gone
+		return gone
+	}
+	for place, e := range r.entries {
+		e.Files, e.Stale = slices.DeleteFunc(e.Files, isGone), slices.DeleteFunc(e.Stale, isGone)
+		r.entries[place] = e
+		if isGone(place) {
+			delete(r.entries, place)
+		}
+	}
+	return changed
+}
+
+// rewrite replaces the file with the entries.
 func (r *record) rewrite() error {
 	var content bytes.Buffer
 	lines := json.NewEncoder(&content)
 	for _, place := range slices.Sorted(maps.Keys(r.entries)) {
-		if r.has(place) {
-			_ = lines.Encode(r.entries[place]) // it can't fail for this type
-		}
+		_ = lines.Encode(r.entries[place]) // it can't fail for this type
 	}
 	return atomicfile.Write(r.local(recordName), content.Bytes(), 0o644)
 }

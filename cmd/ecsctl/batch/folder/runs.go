@@ -25,8 +25,8 @@ func (f folder) relative(local string) string {
 	return filepath.ToSlash(name)
 }
 
-// Survey reads what the folders have, and reports whether any of that may be a result. For a new batch, Places must
-// have been called for all items.
+// Survey reads what the folders have, and reports whether any of that may be a result. Places must have been
+// called for all items that are known.
 func (s *Set) Survey() (used bool, err error) {
 	records := make(map[string]*record)
 	for i, f := range s.folders {
@@ -37,11 +37,18 @@ func (s *Set) Survey() (used bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("--output: %w", err)
 		}
-		r := records[dir]
-		s.folders[i].record = r
-		used = used || len(r.entries)+len(r.unlisted)+len(f.taken) > 0
+		f.record = records[dir]
+		f.taken, f.strays = s.findUnlisted(f)
+		s.folders[i] = f
+		used = used || len(f.record.entries)+len(f.record.unlisted)+len(f.taken)+len(f.strays) > 0
 	}
 	return used, nil
+}
+
+// MayContinue reports whether the folders could belong to the batch that has an idempotency key. It follows Survey.
+func (s *Set) MayContinue(key string) bool {
+	return slices.ContainsFunc(s.folders, func(f folder) bool { return f.record.keys[key] }) ||
+		!slices.ContainsFunc(s.folders, func(f folder) bool { return len(f.record.entries) > 0 })
 }
 
 // others returns the places in a folder that have results of other runs.
@@ -69,106 +76,96 @@ func (s *Set) Admit(run Run) error {
 		return nil
 	}
 	for _, f := range s.folders {
-		if others := s.others(f); len(others) > 0 && !s.Replace {
-			return f.mixes(others[0])
+		others := s.others(f)
+		if name := s.firstUnknown(f, others); name != "" {
+			return f.unknown(name)
 		}
-		if len(run.Batches) > 0 {
-			continue
+		if len(others) > 0 && !s.Replace {
+			return f.mixes(others)
 		}
-		if err := f.checkTaken(s.Replace); err != nil {
+		if err := s.checkInputsStay(f, others); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (f folder) mixes(place string) error {
+func (f folder) mixes(places []string) error {
 	remedy := "name another folder, or add --replace-results to delete the earlier results"
 	if len(f.names) > 0 {
 		remedy += "; to collect several runs in one folder, add --keep-results"
+	} else if slices.ContainsFunc(places, f.isUnlisted) {
+		remedy = "name another folder, or add --replace-results to delete the numbered directories with all that is in them"
 	}
-	return fmt.Errorf("the folder has results of another run, such as %s: %s", cli.Cell(f.record.local(place)), remedy)
-}
-
-// checkTaken refuses named places that exist without an entry. They may be results of release 1.5.0 or files of the
-// user, so they are replaced only if the new results will overwrite all that looks like a result.
-func (f folder) checkTaken(replace bool) error {
-	taken := make(map[string]bool)
-	for _, place := range f.taken {
-		if _, listed := f.record.entries[place]; listed {
-			continue
-		}
-		if !replace {
-			return f.mixes(place)
-		}
-		taken[place] = true
-	}
-	if len(taken) == 0 {
-		return nil
-	}
-	fits := f.shape()
-	for _, name := range f.record.below(".") {
-		info, err := os.Lstat(f.record.local(name))
-		_, listed := f.record.entries[name]
-		if err != nil || listed || name[0] == '.' || !fits(name) {
-			continue
-		}
-		if info.IsDir() == taken[name] { // a directory that would not be emptied, or a file that would not be overwritten
-			return fmt.Errorf("the folder does not say whether %s is an earlier result or a file of yours: "+
-				"delete the earlier results yourself, name another folder, or use --keep-results", cli.Cell(f.record.local(name)))
-		}
-	}
-	return nil
+	return fmt.Errorf("the folder has results of another run, such as %s: %s", cli.Cell(f.record.local(places[0])), remedy)
 }
 
 // Begin names the batch whose results will be copied, and deletes those of other runs if the user has asked for that.
-func (s *Set) Begin(batch string) error {
-	s.batch, s.run.Batches = batch, append(s.run.Batches, batch)
-	if !s.Replace {
-		return nil
-	}
+func (s *Set) Begin(batch, key string) error {
+	continues := len(s.run.Batches) > 0 && !s.Keep
+	s.batch, s.key, s.run.Batches = batch, key, append(s.run.Batches, batch)
 	for _, f := range s.folders {
-		if err := f.record.forget(s.others(f)); err != nil {
+		var others []string
+		if s.Replace {
+			others = s.others(f)
+		}
+		if err := f.forget(others); err != nil {
 			return fmt.Errorf("delete the earlier results: %w", err)
+		}
+		isMarked := f.record.mark(continues, len(f.taken)+len(f.strays)+len(f.record.unlisted) > 0)
+		if f.record.prune() || isMarked || len(others) > 0 {
+			if err := f.record.rewrite(); err != nil {
+				return fmt.Errorf("--output: %w", err)
+			}
 		}
 	}
 	return nil
 }
 
-// left returns what earlier copies have left at a place.
-func (r *record) left(place string) []string {
-	if _, unlisted := slices.BinarySearch(r.unlisted, place); unlisted {
-		return r.below(place)
+// mark keeps a record partial while a run continues among results without an entry. It reports whether that has changed
+// the entries.
+func (r *record) mark(continues, hasUnlisted bool) bool {
+	before := len(r.entries)
+	if !continues {
+		delete(r.entries, partialMark)
+	} else if r.isPartial && hasUnlisted {
+		r.entries[partialMark] = entry{Place: partialMark}
 	}
-	return r.entries[place].all()
+	return len(r.entries) != before
+}
+
+// left returns what earlier copies have left at a place.
+func (f folder) left(place string) []string {
+	if f.isUnlisted(place) && f.record.ownsUnlisted {
+		return f.record.below(place)
+	}
+	return f.record.entries[place].all()
 }
 
 // forget deletes the results at places.
-func (r *record) forget(places []string) error {
-	if len(places) == 0 {
-		return nil
-	}
+func (f folder) forget(places []string) error {
+	r := f.record
 	for _, place := range places {
-		if err := r.remove(r.left(place)); err != nil {
+		if err := r.remove(f.left(place)); err != nil {
 			return err
 		}
 		r.entries[place] = entry{Place: place} // what remains there is the user's
 	}
 	r.unlisted = slices.DeleteFunc(r.unlisted, func(place string) bool { return r.entries[place].Place != "" })
-	return r.rewrite()
+	return nil
 }
 
 // Fill calls a function that copies the files of a task to its places, and records what has arrived.
 func (s *Set) Fill(places []string, task string, copyFiles func(arrived func(local string)) error) error {
 	earlier := make([][]string, len(places))
 	for i, f := range s.folders {
-		earlier[i] = f.record.left(f.relative(places[i]))
+		earlier[i] = f.left(f.relative(places[i]))
 	}
 	var arrived []string
 	failed := copyFiles(func(local string) { arrived = append(arrived, local) })
 	for i, f := range s.folders {
 		e := f.entry(places[i], task, arrived, earlier[i])
-		e.Batch = s.batch
+		e.Batch, e.Key = s.batch, s.key
 		if failed == nil && s.Replace {
 			failed = f.record.remove(e.Stale)
 		}
@@ -220,6 +217,11 @@ func (s *Set) Mixed() (local string, err error) {
 	}
 	local = s.mixed
 	for _, f := range s.folders {
+		if len(f.strays) > 0 { // more items are known now
+			if _, strays := s.findUnlisted(f); s.areTooMany(strays) {
+				return "", f.unknown(strays[0])
+			}
+		}
 		fits := f.shape()
 		err = errors.Join(err, f.record.scan(func(e entry) {
 			isNew := !slices.Contains(s.run.Batches, e.Batch) && !f.record.batches[e.Batch]

@@ -2,6 +2,7 @@ package folder
 
 import (
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -19,10 +20,15 @@ type Set struct {
 	Describe func(index int) string
 	// Replace deletes the results of other runs, and Keep accepts them. Otherwise they are an error.
 	Replace, Keep bool
+	// Inputs yields the local files and directories that a new batch reads, and whether each is sent only after Begin.
+	Inputs iter.Seq2[string, bool]
 
 	run   Run
 	batch string // the one whose results are copied
+	key   string // its idempotency key
 	mixed string // the first file that an earlier run of an item has left among its new ones
+
+	inputs map[string]bool // Inputs by their real paths; nil until they are needed
 
 	folders []folder
 	workdir string
@@ -75,7 +81,7 @@ func (s *Set) Create() error {
 // called again for the same item.
 func (s *Set) Places(index int, v pattern.Values) (places []string, err error) {
 	named := len(s.Names()) > 0 // numbers can't collide, so they need no memory
-	for i, f := range s.folders {
+	for _, f := range s.folders {
 		place, err := f.place(index, v)
 		if err == nil && named {
 			err = s.reserve(index, place)
@@ -86,15 +92,13 @@ func (s *Set) Places(index int, v pattern.Values) (places []string, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("--output for %s: %w", s.Describe(index), err)
 		}
-		if len(f.names) > 0 && f.record == nil && exists(place) {
-			s.folders[i].taken = append(f.taken, f.relative(place))
-		}
 		places = append(places, place)
 	}
 	return places, nil
 }
 
-func (s *Set) reserve(index int, place string) error {
+// keyOf returns the spelling of a place in owners and inside.
+func (s *Set) keyOf(place string) string {
 	key := filepath.Clean(place)
 	if len(s.folders) > 1 && !filepath.IsAbs(key) { // two folders may spell one directory differently
 		key = filepath.Join(s.workdir, key)
@@ -102,6 +106,11 @@ func (s *Set) reserve(index int, place string) error {
 	if runtime.GOOS != "linux" { // the usual file systems there ignore these differences
 		key = strings.ToLower(norm.NFC.String(key))
 	}
+	return key
+}
+
+func (s *Set) reserve(index int, place string) error {
+	key := s.keyOf(place)
 	if other, taken := s.owners[key]; taken && other != index {
 		return fmt.Errorf("%s has the same name, %s: %s", s.Describe(other), place, otherNames)
 	}
