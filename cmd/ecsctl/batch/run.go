@@ -23,8 +23,8 @@ func runCommand(e *cli.Env) *cobra.Command {
 		Use:   "run [flags] IMAGE [COMMAND [ARGUMENT...]]",
 		Short: "Run a command once for each line of a file or row of a table, and print the output in that order",
 		Long: `Run a command in a new container for each line of the input. The line becomes the last
-argument, or replaces {} wherever that stands in the command. Nothing runs if a script
-would interpret a line, so pass the line as an argument: sh -c 'wget -O- "$1"' sh {}
+argument, or replaces {} wherever that stands in the command. Lines that a known
+interpreter would run as code are refused. Use an argument: sh -c 'wget -O- "$1"' sh {}
 
 The input may have up to a million lines, in UTF-8 or in UTF-16 with a byte-order mark.
 Lines may end with LF, CRLF or CR. Those with only white space are left out, and all

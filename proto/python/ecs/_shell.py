@@ -6,23 +6,29 @@ import dataclasses
 import re
 from collections.abc import Callable
 
-from ._programs import reads_code_from_stdin, without_wrappers
-
-# While a command is read, a character for private use stands in each place, so that it survives the removal of quotes.
-FIRST_PLACE = 0x100000
-PLACE = re.compile("[\U00100000-\U0010fffc]")
-EXPANDED = "\U0010fffd"  # stands for the result of an expansion that may contain a value
+from ._programs import program_at, without_wrappers
+from ._variables import PLACE, Variables
 
 # A rule matches what a value must not have at a place.
 PLAIN = "(?a)[^\\w./:,+@%=\x80-\U0010ffff-]"  # for all places whose surroundings are unclear
 OPERAND = "(?a)[^\\w.\x80-\U0010ffff-]"  # leaves the names and numbers of an expression
 # The question mark of a URL is harmless, because no file has a name that it could match.
-_UNQUOTED = r"""[ \t\n;&|()<>'"\\$`{}*\[]|[=:]~|^(?:[^:?]|:[^/?]|:/[^/?])*:?/?\?"""
+_SPECIAL = r"""[\t\n;&|()<>'"\\$`{}*\[]|[=:]~|^(?:[^:?]|:[^/?]|:/[^/?])*:?/?\?"""
+_UNQUOTED = _SPECIAL + "| "
+# echo joins its arguments with single spaces again, unless one of them becomes a flag, a comment or a pattern.
+_IN_ECHO = _SPECIAL + r"|^ | \Z| [ #~]| .*\?|^-.* "
+_BEGINS_WORD = "^[#~]"
+_BEGINS_PATH = "^~"
 _AFTER_VARIABLE = r"(?a)^\w"
 _DOUBLE_QUOTED = r'["`]|\$(?:[^ ]|\Z)|\\(?:[$`"\\\n]|\Z)'
 _IN_DOCUMENT = r"`|\$(?:[^ ]|\Z)|\\(?:[$`\\\n]|\Z)"
 
-_OPERATOR = r"<<<|<<-?|[0-9]*[<>][<>&|]?|\|\||\|&?|\([ \t]*\)|\(\(|[\n;&()]"
+ACCEPT_PLAIN = (PLAIN, _UNQUOTED, _IN_ECHO, _BEGINS_WORD, _BEGINS_PATH, "'", _DOUBLE_QUOTED, _IN_DOCUMENT)
+"""The common rules that accept whatever PLAIN accepts."""
+
+_STANDS_ALONE = re.compile(PLACE.pattern + r"(?:[ \t]*(?:\Z|[\n;&|)<>])|[ \t]+(?:#|[0-9]+[<>]))")
+_ASSIGNMENT = re.compile(r"(?a)(\w+)\+?=")
+_OPERATOR = r"<<<|<<-?|<\(|[0-9]*[<>][<>&|]?|\|\||\|&?|\([ \t]*\)|\(\(|[\n;&()]"
 _BLANKS = r"(?:[ \t]|\\\n)*"
 _ARGUMENT = re.compile(r"(?a)\$(?:\{#?)?[1-9@*]|\$\{?#(?:\W|\Z)")
 
@@ -33,6 +39,12 @@ Limit = Callable[[str, str], None]
 def is_value(text: str) -> bool:
     """Report whether a text is one place and nothing else."""
     return bool(PLACE.fullmatch(text.strip()))
+
+
+def distrust(text: str, limit: Limit) -> None:
+    """Limit the places in a text that becomes code in a way that is not known."""
+    limit(text, PLAIN)
+    limit("".join(re.findall(r"(?a)\$[A-Za-z_]\w*" + PLACE.pattern, text)), _AFTER_VARIABLE)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,16 +65,19 @@ class _Document:
 
 
 class Reader:
-    """Reads one script. `command` gets each simple command, and reports whether it runs the result of an expansion."""
+    """Reads one script. `command` gets each simple command, and the places whose values may arrive at its stdin."""
 
-    def __init__(self, limit: Limit, command: Callable[[list[str]], bool]) -> None:
-        self._limit, self._command = limit, command
+    def __init__(
+        self, limit: Limit, command: Callable[[list[str], str], None], variables: Variables, stdin: str
+    ) -> None:
+        self._limit, self._command, self._variables, self._stdin = limit, command, variables, stdin
         self._rest = ""
         self._documents: list[_Document] = []  # those whose text begins after this line
         self._unsure = False  # a value may be read in another way than its place suggests
         self._reads_arguments = False
         self._own_arguments = False  # the script has replaced its arguments with `set`
         self._has_function = False
+        self._has_lists = False  # it has the patterns of a case or an array, which look like commands
         self._groups = 0  # how many { are open
 
     def read(self, script: str) -> bool:
@@ -70,8 +85,7 @@ class Reader:
         self._rest = script
         self._commands()
         if self._unsure:
-            self._limit(script, PLAIN)
-            self._limit("".join(re.findall(r"(?a)\$[A-Za-z_]\w*" + PLACE.pattern, script)), _AFTER_VARIABLE)
+            distrust(script, self._limit)
         return self._reads_arguments
 
     def _take(self, pattern: str) -> str:
@@ -107,28 +121,41 @@ class Reader:
     def _commands(self, substitution: bool = False) -> None:
         """Read up to the end of the script, or of a $(...)."""
         words: list[str] = []
-        depth, fed = 0, False  # fed: the command gets its stdin from the script
+        fed = ""  # the parts of the script that may make the stdin of the command
+        start, depth, fed_level = self._rest, 0, 0
         self._take(_BLANKS)
         while self._rest:
             self._limit(self._take(r"#[^\n]*"), r"\n")
+            if not fed:
+                fed_level = depth + self._groups
+            before = self._rest
             found = self._take(_OPERATOR)
-            if not found:
-                words.append(self._word())
+            if not found and self._is_whole_command(words):  # the inputs are commands
+                words.append(self._next())
+            elif not found:
+                words.append(self._word(of_echo=without_wrappers(words)[0] == "echo"))
                 self._notice(words[-1], substitution)
             elif found == "((":
                 self._arithmetic()
             elif found in ("<<", "<<-"):
-                fed = True
-                self._announce_document(strip_tabs=found == "<<-")
+                fed += self._announce_document(strip_tabs=found == "<<-")
+            elif found == "<(":  # a program reads this pipe as it would read stdin
+                self._commands(substitution=True)
+                words.append("/dev/stdin")
+                fed += self._since(before)
             elif "<" in found or ">" in found:
-                fed = fed or found == "<<<"
                 self._take(_BLANKS)
-                self._word()
+                word = self._word()
+                fed += word if found == "<<<" else ""
             else:
                 self._finish(words, fed)
-                words, fed = [], found in ("|", "|&") or fed and not words
                 self._has_function |= len(found) > 1 and found[0] == "("
                 depth += found.count("(") - found.count(")")
+                if found in ("|", "|&"):
+                    fed += self._since(start)
+                elif words and depth + self._groups <= fed_level:  # all commands of a group share its stdin
+                    fed = ""
+                words = []
                 if found == "\n":
                     self._read_documents()
                 if substitution and depth < 0:
@@ -137,19 +164,44 @@ class Reader:
         self._finish(words, fed)
         self._unsure |= substitution
 
+    def _is_whole_command(self, before: list[str]) -> bool:
+        """Report whether the next word is a place, and the only word of its command besides wrappers."""
+        only_wrappers = program_at(before) == len(before) and not any(word.startswith("-") for word in before)
+        return only_wrappers and not self._has_lists and bool(_STANDS_ALONE.match(self._rest))
+
     def _notice(self, word: str, substitution: bool) -> None:
+        if (found := _ASSIGNMENT.match(word)) and self._rest.startswith("("):
+            self._variables.assign(found[1], self._variables.result(self._rest.partition(")")[0]))
+            self._has_lists = True
+        self._has_lists |= word == "case"
         self._unsure |= substitution and word == "case"  # its patterns have parentheses that are not balanced
         self._has_function |= word == "function"
         self._groups += (word == "{") - (word == "}")
 
-    def _finish(self, words: list[str], fed: bool) -> None:
+    def _finish(self, words: list[str], fed: str) -> None:
         """Look at a simple command, whose quotes have been removed."""
-        self._unsure |= self._command(words) or fed and reads_code_from_stdin(words)
+        stdin = self._stdin + fed + self._variables.held(fed)
+        self._command(words, stdin)
+        self._note_assignments(words, stdin)
         name, args = without_wrappers(words)
         if name == "set" and args:
             self._own_arguments |= "--" in args or not args[0].startswith(("-", "+"))
         elif name in ("shift", "getopts") or name == "for" and args and "in" not in args:
             self._note_variables("$1")
+
+    def _note_assignments(self, words: list[str], stdin: str) -> None:
+        """Note the variables to which a simple command may give a value."""
+        for word in words:
+            if found := _ASSIGNMENT.match(word):
+                self._variables.assign(found[1], word)
+        name, args = without_wrappers(words)
+        if name == "for" and args:
+            self._variables.assign(args[0], *args)
+        elif name in ("read", "mapfile", "readarray"):
+            for arg in args:
+                self._variables.assign(arg, stdin, self._rest)  # the input of a loop may follow its end
+        elif name == "set" or self._has_function:
+            self._variables.assign("1", *args)
 
     def _note_variables(self, expansion: str) -> None:
         """Notice whether an expansion reads the arguments of the script, and not those of a function."""
@@ -157,7 +209,7 @@ class Reader:
         if not in_function and not self._own_arguments and _ARGUMENT.search(expansion):
             self._reads_arguments = True
 
-    def _word(self) -> str:
+    def _word(self, of_echo: bool = False) -> str:
         """Read a word, and return it without its quotes."""
         text = ""
         while part := self._take(r"\$'|[^ \t\n;&|()<>]"):
@@ -176,19 +228,19 @@ class Reader:
             elif part in "$`":
                 part = self._expansion(part)
             elif is_value(part):
-                self._limit_unquoted(part, text)
+                self._limit_unquoted(part, text, of_echo)
             text += part
         return text
 
-    def _limit_unquoted(self, place: str, before: str) -> None:
-        self._limit(place, _UNQUOTED)
+    def _limit_unquoted(self, place: str, before: str, of_echo: bool) -> None:
+        self._limit(place, _IN_ECHO if of_echo else _UNQUOTED)
         before = re.sub(PLACE.pattern + r"+\Z", "", before)  # those values may be empty
         if not before:
-            self._limit(place, "^[#~]")
+            self._limit(place, _BEGINS_WORD)
         if before.endswith(("=", ":")):
-            self._limit(place, "^~")
-        if not before and self._rest.startswith(("<", ">")):  # as in echo 2>file
-            self._limit(place, r"^[0-9]+\Z")
+            self._limit(place, _BEGINS_PATH)
+        if (of_echo or not before) and self._rest.startswith(("<", ">")):  # as in echo 2>file
+            self._limit(place, r"(?:^| )[0-9]+\Z")
 
     def _quoted(self, end: str, rule: str) -> str:
         """Read text in which only expansions and backslashes count. An empty end stands for the end of the text."""
@@ -227,12 +279,9 @@ class Reader:
             self._limit(text, PLAIN)
             self._note_variables("${" + text + "}")
             self._unsure |= text.count('"') % 2 == 1 or text.count("'") % 2 == 1
-            return EXPANDED
         else:
             return self._variable()
-        # What a command prints without any variable or value, as in eval "$(ssh-agent)", has no value in it.
-        source = self._since(start)
-        return EXPANDED if "$" in source or PLACE.search(source) else "x"
+        return self._variables.result(opening + self._since(start))
 
     def _variable(self) -> str:
         name = self._take(r"(?a)[A-Za-z_]\w*|[0-9@*#?$!-]")
@@ -242,7 +291,7 @@ class Reader:
             return "$"
         if name >= "A":  # a value could make the name longer
             self._limit(self._rest[:1], _AFTER_VARIABLE)
-        return EXPANDED
+        return self._variables.result("$" + name)
 
     def _arithmetic(self) -> None:
         text = self._until("(", ")", 2)
@@ -256,13 +305,18 @@ class Reader:
         self._limit(text, r"[`\\]")
         self._inside(re.sub(r"\\([`\\$])", r"\1", text), self._commands)
 
-    def _announce_document(self, strip_tabs: bool) -> None:
+    def _announce_document(self, strip_tabs: bool) -> str:
+        """Read the word that ends a here-document, and look ahead for its text."""
         self._take(_BLANKS)
         start = self._rest
         end = self._word()
         spelling = self._since(start)
         self._unsure |= not end or bool(re.search("[$`]|" + PLACE.pattern, spelling))
         self._documents.append(_Document(end, bool(re.search(r"""['"\\]""", spelling)), strip_tabs))
+        rest, self._rest = self._rest, self._rest.partition("\n")[2]
+        texts = [self._document_text(document) for document in self._documents]
+        self._rest = rest
+        return texts[-1]
 
     def _read_documents(self) -> None:
         documents, self._documents = self._documents, []

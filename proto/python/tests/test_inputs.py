@@ -176,7 +176,7 @@ class Commands(Planned):
         for command, value, options, message in [
             (["sh", "-c", 'echo "$1"'], "a", {}, r"is \$0"),
             (["sh", "-c", 'echo "$1"'], ["a", "b"], {}, r"is \$0"),
-            (["echo {a}"], {"a": "a b"}, {"entrypoint": ["sh", "-c"], "as_is": True}, "would interpret"),
+            (["wc -l {a}"], {"a": "a b"}, {"entrypoint": ["sh", "-c"], "as_is": True}, "would interpret"),
             (["{a}"], {"a": 1}, {"entrypoint": ["sh", "-c", "echo ${1}"]}, r"is \$0"),
             (["env"], "a", {"env": {"X": "{}"}}, "stay as it is in a variable"),
             (["env"], "a", {"secret_env": {"X": "{}"}}, "not secret"),

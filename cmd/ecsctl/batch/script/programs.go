@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -14,95 +15,162 @@ type language struct {
 	names string // separated by spaces, and without a version
 	// flag matches the flag that comes before the code, also at the beginning of a word. Without one, the code is
 	// the first operand.
-	flag    func() *regexp.Regexp
-	special string // what is interpreted between double quotes, besides the quote and the backslash
-	safe    string // the arguments that pass the value %s as data
-	isShell bool
+	flag        func() *regexp.Regexp
+	valued      string // a regular expression for the flags whose value is the next argument
+	special     string // what is interpreted between double quotes, besides the quote and the backslash
+	safe        string // the arguments that pass the value {} as data
+	instead     string // a whole command that does so, if arguments can't
+	isShell     bool
+	isQuery     bool // it has no functions that run commands
+	hasOperands bool // operands, such as the name of a database or a user, may come before the flag
+	slashes     bool // comments begin with //
 }
 
-var shell = &language{names: "sh ash bash rbash dash hush zsh ksh mksh yash posh", safe: `-c '... "$1"' sh %s`, isShell: true}
+const shellWithArgument = `sh -c '... "$1"' sh {}`
 
-var database = &language{names: "psql mysql mariadb duckdb", flag: flag(`-c|-e|--command|--execute`),
-	safe: `with %s in a variable of the database's client`}
+// These are the languages that have rules of their own.
+var (
+	shell = &language{names: "sh ash bash rbash dash hush zsh ksh mksh yash posh", valued: `-\w*[oO]`,
+		safe: `-c '... "$1"' sh {}`, isShell: true}
+	eval   = &language{names: "eval let trap", instead: shellWithArgument, isShell: true}
+	source = &language{names: ". source", instead: shellWithArgument, isShell: true}
+	env    = &language{names: "env", flag: flag(`-[iv]*S|--split-string`), safe: `PROGRAM {}`, isShell: true}
+	watch  = &language{names: "watch", valued: `-\w*[nq]|--interval`, safe: `-x PROGRAM {}`, isShell: true}
+	ssh    = &language{names: "ssh", valued: `-[46AaCfGgKkMNnqsTtVvXxYy]*[BbcDEeFIiJLlmOoPpQRSWw]`,
+		instead: `sh -c 'printf %s "$1" | ssh HOST "$2"' sh {} 'value=$(cat); ... "$value"'`, isShell: true}
+	su = &language{names: "su runuser", flag: flag(`-[flmpP]*c|--command`),
+		safe: `USER -c '... "$1"' -- sh {}`, isShell: true, hasOperands: true}
+	database = &language{names: "psql mysql mariadb duckdb", flag: flag(`-c|-e|--command|--execute`),
+		safe: `with {} in a variable of the database's client`, isQuery: true, hasOperands: true}
+	sqlite = &language{names: "sqlite", valued: `--?(?:cmd|init|newline|nullvalue|separator)`,
+		instead: `python3 -c 'import sqlite3, sys; ... execute("... ?", sys.argv[1:])' {}`, isQuery: true}
+)
 
 var languages = []*language{
-	shell,
-	database,
-	{names: "su runuser flock", flag: flag(`-l?c|--command`), safe: `-c '... "$VALUE"' with -e VALUE=%s from a --table`, isShell: true},
-	{names: "fish csh tcsh", flag: flag(`-[a-z]*c|--command`), special: "$`!", safe: `-c '... "$argv[1]"' %s`},
-	{names: "python pypy", flag: flag(`-[bBdEiIOPqsSuv]*c`), safe: `-c 'import sys; ... sys.argv[1]' %s`},
-	{names: "node nodejs bun", flag: flag(`-pe|-e|-p|--eval|--print`), safe: `-e '... process.argv[1]' -- %s`},
-	{names: "deno", flag: flag(`eval`), safe: `eval '... Deno.args[0]' %s`},
-	{names: "perl", flag: flag(`-[alnpstw0-9]*[eE]`), special: "$@", safe: `-e '... $ARGV[0]' -- %s`},
-	{names: "ruby", flag: flag(`-[alnpsw]*e`), special: "#", safe: `-e '... ARGV[0]' -- %s`},
-	{names: "php", flag: flag(`-r`), special: "$", safe: `-r '... $argv[1]' -- %s`},
-	{names: "R Rscript", flag: flag(`-e`), safe: `-e '... tail(commandArgs(), 1)' --args %s`},
-	{names: "julia", flag: flag(`-e|-E|--eval`), special: "$", safe: `-e '... ARGS[1]' -- %s`},
-	{names: "lua luajit", flag: flag(`-e`), safe: `script.lua %s`},
-	{names: "pwsh powershell", flag: flag(`-[cC]ommand|-c`), special: "$`", safe: `-File script.ps1 %s`},
-	{names: "jq", safe: `--arg value %s '... $value'`},
-	{names: "awk gawk mawk nawk", safe: `-v value=%s '... value'`},
+	shell, eval, source, env, watch, ssh, su, database, sqlite,
+	{names: "flock", flag: flag(`-c|--command`), safe: `FILE ` + shellWithArgument, isShell: true, hasOperands: true},
+	{names: "script", flag: flag(`-[aefq]*c|--command`), instead: `env VALUE={} script -c '... "$VALUE"'`, isShell: true, hasOperands: true},
+	{names: "fish csh tcsh", flag: flag(`-[a-z]*c|--command`), special: "$`!", safe: `-c '... "$argv[1]"' {}`},
+	{names: "python pypy", flag: flag(`-[bBdEiIOPqsSuv]*c`), valued: `-[WX]`, safe: `-c 'import sys; ... sys.argv[1]' {}`},
+	{names: "node nodejs bun", flag: flag(`-pe|-e|-p|--eval|--print`), safe: `-e '... process.argv[1]' -- {}`, slashes: true},
+	{names: "deno", flag: flag(`eval`), safe: `eval '... Deno.args[0]' {}`, slashes: true},
+	{names: "perl", flag: flag(`-[alnpstw0-9]*[eE]`), special: "$@", safe: `-e '... $ARGV[0]' -- {}`},
+	{names: "ruby", flag: flag(`-[alnpsw]*e`), special: "#", safe: `-e '... ARGV[0]' -- {}`},
+	{names: "php", flag: flag(`-r`), special: "$", safe: `-r '... $argv[1]' -- {}`, slashes: true},
+	{names: "R Rscript", flag: flag(`-e`), safe: `-e '... tail(commandArgs(), 1)' --args {}`},
+	{names: "julia", flag: flag(`-e|-E|--eval`), special: "$", safe: `-e '... ARGS[1]' -- {}`},
+	{names: "lua luajit", flag: flag(`-e`), safe: `script.lua {}`},
+	{names: "pwsh powershell", flag: flag(`-[cC]ommand|-c`), special: "$`", safe: `-File script.ps1 {}`},
+	{names: "jq", valued: `--indent`, safe: `--arg value {} '... $value'`, isQuery: true},
+	// awk -v would interpret the backslashes of a value.
+	{names: "awk gawk mawk nawk", valued: `-[vF]`, instead: `env VALUE={} awk '... ENVIRON["VALUE"]'`},
 }
 
 func flag(spellings string) func() *regexp.Regexp { return lazy.Regexp(`^(?:` + spellings + `)=?`) }
 
-// joinsWords are the programs that give their arguments to a shell as one script.
-var joinsWords = []string{"eval", "let", "trap", "ssh", "watch"}
-
 var (
 	// isWrapper matches what may stand before the name of the program that a command runs.
-	isWrapper = lazy.Regexp(`^(\w+=|-|\d)|^([{!]|if|then|elif|else|while|until|do|time|exec|command|builtin|env|sudo|busybox|timeout|nice|nohup)$`)
+	isWrapper = lazy.Regexp(`^(\w+=|-|\d)|^([{!]|if|then|elif|else|while|until|do|time|exec|command|builtin|env|sudo|doas|` +
+		`busybox|timeout|nice|ionice|nohup|setsid|stdbuf|xargs)$`)
+	// wrapsWithValue matches the same, if the next word belongs to it.
+	wrapsWithValue = lazy.Regexp(`^(-[ugsCDI]|--user|--group|--signal|chroot|gosu|su-exec)$`)
 	// isFile matches the name of a program's file. The flags after it are its own, and not the interpreter's.
-	isFile = lazy.Regexp(`^[\w/.-]+\.[a-zA-Z]+$`)
-	// filterValues says how many values the flags of awk and jq take.
-	filterValues = map[string]int{"-v": 1, "-F": 1, "--indent": 1, "--arg": 2, "--argjson": 2, "--slurpfile": 2, "--rawfile": 2}
+	isFile     = lazy.Regexp(`^[\w/.-]+\.[a-zA-Z]+$`)
+	scriptFlag = lazy.Regexp(`^-[elux]*c$`)
+
+	// beforeCommand lists the words after which programs such as find have a command.
+	beforeCommand = []string{"-exec", "-execdir", "--", "run"}
+	takeTwoValues = []string{"--arg", "--argjson", "--slurpfile", "--rawfile"}
+	namesOfStdin  = []string{"-", "/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"}
 )
 
 // programOf returns the interpreter that a word names. Its language is nil if there is none.
 func programOf(word string) program {
 	_, name := path.Split(word)
+	if name == "script" && word != name && word != "/usr/bin/script" { // it is the user's own
+		return program{}
+	}
 	for _, l := range languages {
-		if slices.Contains(strings.Fields(l.names), strings.TrimRight(name, "0123456789.")) {
+		if slices.Contains(strings.Fields(l.names), cmp.Or(strings.TrimRight(name, "0123456789."), name)) {
 			return program{name, l}
 		}
 	}
 	return program{}
 }
 
-// withoutWrappers returns the name and the arguments of the program that a command runs.
-func withoutWrappers(words []string) (name string, args []string) {
-	for i, word := range words {
-		_, name := path.Split(word)
-		if !isWrapper().MatchString(word) && !isWrapper().MatchString(name) {
-			return name, words[i+1:]
+// programAt returns the index of the program that a command runs, or the number of words if there is none.
+func programAt(words []string) int {
+	for i := 0; i < len(words); i++ {
+		switch _, name := path.Split(words[i]); {
+		case wrapsWithValue().MatchString(name):
+			i++
+		case !isWrapper().MatchString(words[i]) && !isWrapper().MatchString(name):
+			return i
 		}
 	}
-	return "", nil
+	return len(words)
 }
 
-// readsCodeFromStdin reports whether a command runs what it gets through a pipe or a here-document.
-func readsCodeFromStdin(words []string) bool {
-	name, args := withoutWrappers(words)
-	p := programOf(name)
-	if p.language == nil {
-		return name == "." || name == "source" || name == "ssh"
+// withoutWrappers returns the name and the arguments of the program that a command runs.
+func withoutWrappers(words []string) (name string, args []string) {
+	at := programAt(words)
+	if at == len(words) {
+		return "", nil
 	}
-	if codes, _ := p.split(args); codes != nil {
-		return false
+	return path.Base(words[at]), words[at+1:]
+}
+
+// cutFlags divides arguments before the first operand.
+func (l *language) cutFlags(args []string) (flags, operands []string) {
+	valued := regexp.MustCompile(`^(?:` + l.valued + `)$`)
+	at := 0
+	for ; at < len(args) && strings.HasPrefix(args[at], "-") && args[at] != "-"; at++ {
+		if slices.Contains(takeTwoValues, args[at]) {
+			at += 2
+		} else if valued.MatchString(args[at]) {
+			at++
+		}
 	}
-	hasFile := slices.ContainsFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") && arg != "pipefail" })
-	return !hasFile || p.language == database || slices.Contains(args, "-") || slices.Contains(args, "-s")
+	at = min(at, len(args))
+	return args[:at], args[at:]
+}
+
+// runsStdin reports whether a program that has no code among its arguments runs what it gets through stdin.
+func (l *language) runsStdin(args []string) bool {
+	flags, operands := l.cutFlags(args)
+	switch {
+	case l == ssh, l == su, l == database, l == sqlite, l == shell && slices.Contains(flags, "-s"):
+		return true
+	case len(operands) > 0:
+		return slices.Contains(namesOfStdin, operands[0])
+	}
+	return l == shell || l.flag != nil
 }
 
 // split returns the arguments that are code. For a shell, it also returns the arguments of that code.
 func (l *language) split(args []string) (codes, rest []string) {
+	flags, operands := l.cutFlags(args)
+	has := func(spellings ...string) bool {
+		return slices.ContainsFunc(flags, func(f string) bool { return slices.Contains(spellings, f) })
+	}
 	switch {
 	case l == shell:
 		return shellScript(args)
-	case l.flag == nil:
-		return firstOperand(args), nil
+	case l.flag != nil:
+		return l.afterFlags(args), nil
+	case len(operands) == 0, l == source, l == watch && has("-x", "--exec"):
+		return nil, nil
+	case l == ssh, l == sqlite: // the first operand is the host or the database
+		_, operands = l.cutFlags(operands[1:])
+	case has("-f", "--from-file"):
+		return nil, nil
+	case !l.isShell:
+		operands = operands[:1]
 	}
-	return l.afterFlags(args), nil
+	if l.isShell && len(operands) > 0 {
+		return []string{strings.Join(operands, " ")}, nil
+	}
+	return operands, nil
 }
 
 // shellScript returns the first operand of a shell that has the option -c, and what follows it.
@@ -125,20 +193,7 @@ func shellScript(args []string) (codes, rest []string) {
 	return nil, nil
 }
 
-func firstOperand(args []string) []string {
-	for i := 0; i < len(args); i += 1 + filterValues[args[i]] {
-		if args[i] == "-f" || args[i] == "--from-file" {
-			return nil
-		}
-		if !strings.HasPrefix(args[i], "-") {
-			return args[i : i+1]
-		}
-	}
-	return nil
-}
-
 func (l *language) afterFlags(args []string) (codes []string) {
-	takesOperands := l == database || l.isShell // such as the name of a database or a user
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		found := l.flag().FindString(arg)
@@ -149,7 +204,7 @@ func (l *language) afterFlags(args []string) (codes []string) {
 		case found != "" && i+1 < len(args):
 			i++
 			codes = append(codes, args[i])
-		case takesOperands:
+		case l.hasOperands:
 		case arg == "-m", programOf(arg).language != nil, !strings.HasPrefix(arg, "-") && !mayBeAValue:
 			return codes
 		}

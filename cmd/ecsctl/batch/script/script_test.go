@@ -1,6 +1,7 @@
 package script
 
 import (
+	"regexp"
 	"testing"
 
 	"ecs/cmd/ecsctl/batch/pattern"
@@ -12,6 +13,32 @@ func inspect(words ...string) *Command {
 		command = append(command, pattern.ForLine(word, "{}"))
 	}
 	return Inspect(command)
+}
+
+func TestTheShortcutForPlainValuesChangesNoVerdict(t *testing.T) {
+	notPlain, accepted := regexp.MustCompile(string(plain)), ""
+	for r := range rune(300) {
+		if isPlain(string(r)) == notPlain.MatchString(string(r)) {
+			t.Errorf("isPlain and the rule disagree on %q", r)
+		}
+		if isPlain(string(r)) {
+			accepted += string(r)
+		}
+	}
+	for _, r := range acceptPlain {
+		compiled := regexp.MustCompile(string(r))
+		for at := range accepted {
+			if compiled.MatchString(accepted[at:]) {
+				t.Errorf("%s refuses %q", r, accepted[at:])
+			}
+		}
+	}
+}
+
+func TestAColumnHasEachRuleOnce(t *testing.T) {
+	if c := inspect("sh", "-c", "cp '{}' '{}' '{}'"); len(c.restrictions) != 1 {
+		t.Errorf("got %d restrictions", len(c.restrictions))
+	}
 }
 
 // FuzzInspect checks that every script is read to its end, and that none takes a value that has every special character.

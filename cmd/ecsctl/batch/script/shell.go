@@ -10,29 +10,33 @@ import (
 )
 
 // These are the rules for the places of a shell's script.
-var (
+const (
 	// The question mark of a URL is harmless, because no file has a name that it could match.
-	unquoted       = lazy.Regexp(`[ \t\n;&|()<>'"\\$\x60{}*\[]|[=:]~|^(?:[^:?]|:[^/?]|:/[^/?])*:?/?\?`)
-	beginsWord     = lazy.Regexp(`^[#~]`)
-	beginsPath     = lazy.Regexp(`^~`)
-	beforeRedirect = lazy.Regexp(`^\d+$`)
-	afterVariable  = lazy.Regexp(`^\w`)
-	singleQuoted   = lazy.Regexp(`'`)
-	dollarQuoted   = lazy.Regexp(`['\\]`)
-	doubleQuoted   = lazy.Regexp(`["\x60]|\$(?:[^ ]|$)|\\(?:[$\x60"\\\n]|$)`)
-	inDocument     = lazy.Regexp(`\x60|\$(?:[^ ]|$)|\\(?:[$\x60\\\n]|$)`)
-	inBackticks    = lazy.Regexp(`[\x60\\]`)
-	inComment      = lazy.Regexp(`\n`)
-	indented       = lazy.Regexp(`(?m)^\t`)
+	special  rule = `[\t\n;&|()<>'"\\$\x60{}*\[]|[=:]~|^(?:[^:?]|:[^/?]|:/[^/?])*:?/?\?`
+	unquoted rule = special + `| `
+	// echo joins its arguments with single spaces again, unless one of them becomes a flag, a comment or a pattern.
+	inEcho         rule = special + `|^ | $| [ #~]| .*\?|^-.* `
+	beginsWord     rule = `^[#~]`
+	beginsPath     rule = `^~`
+	beforeRedirect rule = `(?:^| )\d+$`
+	afterVariable  rule = `^\w`
+	singleQuoted   rule = `'`
+	dollarQuoted   rule = `['\\]`
+	doubleQuoted   rule = `["\x60]|\$(?:[^ ]|$)|\\(?:[$\x60"\\\n]|$)`
+	inDocument     rule = `\x60|\$(?:[^ ]|$)|\\(?:[$\x60\\\n]|$)`
+	inBackticks    rule = `[\x60\\]`
+	inComment      rule = `\n`
+	indented       rule = `(?m)^\t`
 )
 
 var (
-	operator     = lazy.Regexp(`^(?:<<<|<<-?|\d*[<>][<>&|]?|\|\||\|&?|\([ \t]*\)|\(\(|[\n;&()])`)
+	operator     = lazy.Regexp(`^(?:<<<|<<-?|<\(|\d*[<>][<>&|]?|\|\||\|&?|\([ \t]*\)|\(\(|[\n;&()])`)
 	blanks       = lazy.Regexp(`^(?:[ \t]|\\\n)*`)
 	comment      = lazy.Regexp(`^#[^\n]*`)
 	variable     = lazy.Regexp(`^(?:[A-Za-z_]\w*|[0-9@*#?$!-])`)
 	argument     = lazy.Regexp(`\$(?:\{#?)?[1-9@*]|\$\{?#(?:\W|$)`)
-	endsAName    = lazy.Regexp(`\$[A-Za-z_]\w*[\x{100000}-\x{10FFFC}]`)
+	endsAName    = lazy.Regexp(`\$[A-Za-z_]\w*[\x{100000}-\x{10FFFF}]`)
+	standsAlone  = lazy.Regexp(`^[\x{100000}-\x{10FFFF}](?:[ \t]*(?:$|[\n;&|)<>])|[ \t]+(?:#|\d+[<>]))`)
 	backticked   = lazy.Regexp(`(?s)^(?:[^\x60\\]|\\.)*`)
 	backtickPair = lazy.Regexp(`\\([\x60\\$])`)
 )
@@ -42,6 +46,7 @@ type reader struct {
 	*Command
 	program program
 	rest    string
+	stdin   string // has the places whose values may arrive there
 
 	documents []document // those whose text begins after this line
 	unsure    bool       // a value may be read in another way than its place suggests
@@ -49,7 +54,8 @@ type reader struct {
 	readsArguments bool // the script reads $1 or the like
 	ownArguments   bool // it has replaced its arguments with `set`
 	hasFunction    bool
-	groups         int // how many { are open
+	hasLists       bool // it has the patterns of a case or an array, which look like commands
+	groups         int  // how many { are open
 }
 
 // document is a here-document.
@@ -59,12 +65,11 @@ type document struct {
 }
 
 // readShell reads a script, and reports whether that reads its arguments.
-func (c *Command) readShell(script string, p program) bool {
-	r := &reader{Command: c, program: p, rest: script}
+func (c *Command) readShell(script, stdin string, p program) bool {
+	r := &reader{Command: c, program: p, rest: script, stdin: stdin}
 	r.commands(false)
 	if r.unsure {
-		r.limit(script, plain)
-		r.limit(strings.Join(endsAName().FindAllString(script, -1), ""), afterVariable)
+		c.distrust(script, p)
 	}
 	return r.readsArguments
 }
@@ -90,6 +95,9 @@ func (r *reader) next() string {
 	r.rest = r.rest[size:]
 	return found
 }
+
+// since returns what was read since the rest was an earlier one.
+func (r *reader) since(earlier string) string { return earlier[:len(earlier)-len(r.rest)] }
 
 // until returns the text before the closing character that matches the depth, and removes both.
 func (r *reader) until(opening, closing string, depth int) string {
@@ -120,28 +128,44 @@ func (r *reader) inside(text string, read func()) {
 // commands reads up to the end of the script, or of a $(...).
 func (r *reader) commands(substitution bool) {
 	var words []string
-	depth, fed := 0, false // fed: the command gets its stdin from the script
+	var fed string // the parts of the script that may make the stdin of the command
+	start, depth, fedLevel := r.rest, 0, 0
 	for r.take(blanks); r.rest != ""; r.take(blanks) {
 		r.limit(r.take(comment), inComment)
+		if fed == "" {
+			fedLevel = depth + r.groups
+		}
+		from := r.rest
 		switch found := r.take(operator); {
+		case found == "" && r.isWholeCommand(words): // the input is a list of commands
+			words = append(words, r.next())
 		case found == "":
-			word := r.word()
+			name, _ := withoutWrappers(words)
+			word := r.word(name == "echo")
 			words = append(words, word)
 			r.notice(word, substitution)
 		case found == "((":
 			r.arithmetic()
 		case found == "<<" || found == "<<-":
-			fed = true
-			r.announceDocument(found == "<<-")
+			fed += r.announceDocument(found == "<<-")
+		case found == "<(": // a program reads this pipe as it would read stdin
+			r.commands(true)
+			words, fed = append(words, "/dev/stdin"), fed+r.since(from)
 		case strings.ContainsAny(found, "<>"):
-			fed = fed || found == "<<<"
 			r.take(blanks)
-			r.word()
+			if word := r.word(false); found == "<<<" {
+				fed += word
+			}
 		default:
 			r.finish(words, fed)
-			words, fed = nil, found == "|" || found == "|&" || fed && words == nil
 			r.hasFunction = r.hasFunction || len(found) > 1 && found[0] == '('
 			depth += strings.Count(found, "(") - strings.Count(found, ")")
+			if found == "|" || found == "|&" {
+				fed += r.since(start)
+			} else if words != nil && depth+r.groups <= fedLevel { // all commands of a group share its stdin
+				fed = ""
+			}
+			words = nil
 			if found == "\n" {
 				r.readDocuments()
 			}
@@ -154,10 +178,22 @@ func (r *reader) commands(substitution bool) {
 	r.unsure = r.unsure || substitution
 }
 
+// isWholeCommand reports whether the next word is a place, and the only word of its command besides wrappers.
+func (r *reader) isWholeCommand(before []string) bool {
+	hasFlag := slices.ContainsFunc(before, func(word string) bool { return strings.HasPrefix(word, "-") })
+	return standsAlone().MatchString(r.rest) && programAt(before) == len(before) && !hasFlag && !r.hasLists
+}
+
 // notice looks for the reserved words that matter.
 func (r *reader) notice(word string, substitution bool) {
+	if found := assignment().FindStringSubmatch(word); found != nil && strings.HasPrefix(r.rest, "(") {
+		elements, _, _ := strings.Cut(r.rest, ")")
+		r.assign(found[1], r.result(elements))
+		r.hasLists = true
+	}
 	switch word {
 	case "case": // its patterns have parentheses that are not balanced
+		r.hasLists = true
 		r.unsure = r.unsure || substitution
 	case "function":
 		r.hasFunction = true
@@ -169,9 +205,10 @@ func (r *reader) notice(word string, substitution bool) {
 }
 
 // finish looks at a simple command, whose quotes have been removed.
-func (r *reader) finish(words []string, fed bool) {
-	runsExpansion := r.command(words, false)
-	r.unsure = r.unsure || runsExpansion || fed && readsCodeFromStdin(words)
+func (r *reader) finish(words []string, fed string) {
+	stdin := r.stdin + fed + r.held(fed)
+	r.command(words, stdin)
+	r.noteAssignments(words, stdin)
 	switch name, args := withoutWrappers(words); {
 	case name == "set" && len(args) > 0:
 		r.ownArguments = r.ownArguments || slices.Contains(args, "--") || strings.IndexAny(args[0], "-+") != 0
@@ -187,7 +224,7 @@ func (r *reader) noteVariables(expansion string) {
 }
 
 // word reads a word, and returns it without its quotes.
-func (r *reader) word() string {
+func (r *reader) word(ofEcho bool) string {
 	var text strings.Builder
 	for r.rest != "" && !strings.ContainsAny(r.rest[:1], " \t\n;&|()<>") {
 		part := r.next()
@@ -208,7 +245,7 @@ func (r *reader) word() string {
 		case part == "$" || part == "`":
 			part = r.expansion(part)
 		case isValue(part):
-			r.limitUnquoted(part, text.String())
+			r.limitUnquoted(part, text.String(), ofEcho)
 		}
 		text.WriteString(part)
 	}
@@ -216,8 +253,12 @@ func (r *reader) word() string {
 }
 
 // limitUnquoted applies the rules for an unquoted place that follows a text in its word.
-func (r *reader) limitUnquoted(place, before string) {
-	r.limit(place, unquoted)
+func (r *reader) limitUnquoted(place, before string, ofEcho bool) {
+	if ofEcho {
+		r.limit(place, inEcho)
+	} else {
+		r.limit(place, unquoted)
+	}
 	before = strings.TrimRightFunc(before, isPlace) // those values may be empty
 	if before == "" {
 		r.limit(place, beginsWord)
@@ -225,7 +266,7 @@ func (r *reader) limitUnquoted(place, before string) {
 	if strings.HasSuffix(before, "=") || strings.HasSuffix(before, ":") {
 		r.limit(place, beginsPath)
 	}
-	if before == "" && strings.IndexAny(r.rest, "<>") == 0 { // as in echo 2>file
+	if (before == "" || ofEcho) && strings.IndexAny(r.rest, "<>") == 0 { // as in echo 2>file
 		r.limit(place, beforeRedirect)
 	}
 }
@@ -273,16 +314,10 @@ func (r *reader) expansion(opening string) string {
 		r.limit(text, plain)
 		r.noteVariables("${" + text + "}")
 		r.unsure = r.unsure || strings.Count(text, `"`)%2 == 1 || strings.Count(text, `'`)%2 == 1
-		return string(expanded)
 	default:
 		return r.variable()
 	}
-	// What a command prints without any variable or value, as in eval "$(ssh-agent)", has no value in it.
-	source := from[:len(from)-len(r.rest)]
-	if !strings.Contains(source, "$") && !strings.ContainsFunc(source, isPlace) {
-		return "x"
-	}
-	return string(expanded)
+	return r.result(opening + r.since(from))
 }
 
 func (r *reader) variable() string {
@@ -296,7 +331,7 @@ func (r *reader) variable() string {
 	case name[0] >= 'A': // a value could make the name longer
 		r.limit(string(following), afterVariable)
 	}
-	return string(expanded)
+	return r.result("$" + name)
 }
 
 func (r *reader) arithmetic() {
@@ -313,13 +348,22 @@ func (r *reader) backticks() {
 	r.inside(backtickPair().ReplaceAllString(text, "$1"), func() { r.commands(false) })
 }
 
-func (r *reader) announceDocument(stripTabs bool) {
+// announceDocument reads the word that ends a here-document, and looks ahead for its text.
+func (r *reader) announceDocument(stripTabs bool) (text string) {
 	r.take(blanks)
 	from := r.rest
-	end := r.word()
-	spelling := from[:len(from)-len(r.rest)]
+	end := r.word(false)
+	spelling := r.since(from)
 	r.unsure = r.unsure || end == "" || strings.ContainsFunc(spelling, isPlace) || strings.ContainsAny(spelling, "$`")
 	r.documents = append(r.documents, document{end, strings.ContainsAny(spelling, `'"\`), stripTabs})
+	_, following, _ := strings.Cut(r.rest, "\n")
+	documents := r.documents
+	r.inside(following, func() {
+		for _, d := range documents {
+			text = r.documentText(d)
+		}
+	})
+	return text
 }
 
 func (r *reader) readDocuments() {
@@ -328,7 +372,7 @@ func (r *reader) readDocuments() {
 	for _, d := range documents {
 		text := r.documentText(d)
 		// A value could end the document, also together with the text beside it.
-		r.limit(text, lazy.Regexp(`(?m)^\t*`+regexp.QuoteMeta(d.end)+`$`))
+		r.limit(text, rule(`(?m)^\t*`+regexp.QuoteMeta(d.end)+`$`))
 		if d.mayBeCompleted(text) {
 			r.limit(text, plain)
 		}

@@ -23,7 +23,7 @@ func randomScript(r *rand.Rand) string {
 	script := pick(
 		`printf '<%s>\n' {}`, `printf '<%s>\n' {}>&1`, `printf '<%s>\n' '{}'`, `printf '<%s>\n' "{}"`, `printf '<%s>\n' "$E"{}''`,
 		`printf '<%s>\n' "$E{}"`, `printf '<%s>\n' "${E:-{}}"`, `x={} && printf '<%s>\n' "$x"`, `x='{}' && eval "printf '<%s>\\n' $x"`,
-		"cat <<E\n<{}>\nE", "cat <<'E'\n<{}>\nE", "cat <<-E\n\t<{}>\n\tE",
+		`echo \<{}\>`, "cat <<E\n<{}>\nE", "cat <<'E'\n<{}>\nE", "cat <<-E\n\t<{}>\n\tE",
 	)
 	for range r.IntN(3) {
 		switch r.IntN(8) {
