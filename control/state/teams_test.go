@@ -62,7 +62,8 @@ func TestNothingStartsAtTheCeilingOnStoredBytes(t *testing.T) {
 
 // addStoredCeiling lets an owner reach its ceiling with a result and the files of a batch, and deletes the result.
 func addStoredCeiling(w *world) {
-	key, own := aKey("hoarder", access.Run), owned("hoarder")
+	key := aKey("hoarder", access.Run)
+	own := func(t *task.Task) { t.Owner, t.Spec.MaxOutput = key.ID, 1<<20 } // The default would exceed the quota.
 	key.Ceilings.Stored = 2 << 20
 	w.must(state.PutKey{Key: key})
 	n := w.register("hoard1")

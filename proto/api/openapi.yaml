@@ -335,10 +335,10 @@ paths:
       description: |
         Returns the task's stdout or stderr, exactly as the program wrote it. For an unfinished task, the response
         has the output so far. With `follow`, the response continues with new output until the task has finished. The
-        headers with the size, hash and truncation then come as HTTP trailers. The transfer breaks off if the task is
+        headers with the size, hash and truncation then come as HTTP trailers. The transfer is interrupted if the task is
         retried after some bytes were sent.
 
-        If the stream is truncated, the response is 409, or breaks off if it has begun. The exceptions are `HEAD`, a
+        If the stream is truncated, the response is 409, or is interrupted if it has begun. The exceptions are `HEAD`, a
         request with `X-ECS-Partial`, and a `Range` that ends within the kept bytes or comes with `If-Range`.
 
         To continue an interrupted download, ask any control node for the rest with `Range: bytes=N-`, and with the
@@ -710,7 +710,7 @@ paths:
         If the caller reads more slowly than the command writes, the command waits for the caller. A caller that reads
         nothing for two minutes is disconnected. While no caller reads, new output overwrites old output, unless the
         command was started with `await_reader`. If output was overwritten, the next piece has an offset beyond the end
-        of the previous piece, and the transfer breaks off after the line with `exit`. After a broken connection, or an `error` with the status 503, repeat the request at any
+        of the previous piece, and the transfer is interrupted after the line with `exit`. After a broken connection, or an `error` with the status 503, repeat the request at any
         control node, and pass the offsets that you have reached in `stdout` and `stderr`.
       parameters:
         - {name: stdout, in: query, description: How many bytes of stdout the caller already has, schema: {type: integer, minimum: 0, default: 0}}

@@ -2,8 +2,8 @@ package interpreter
 
 import (
 	"context"
-	"time"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"ecs/proto/api"

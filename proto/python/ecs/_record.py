@@ -1,4 +1,4 @@
-"""The file in which a folder lists its results, as ecsctl reads and writes it (cmd/ecsctl/batch/folder/record.go)."""
+"""The file in which a folder lists its results, in the format of cmd/ecsctl/batch/folder/record.go."""
 
 from __future__ import annotations
 

@@ -34,13 +34,13 @@ var (
 		safe: `-c '... "$1"' sh {}`, isShell: true}
 	eval   = &language{names: "eval let trap", instead: shellWithArgument, isShell: true}
 	source = &language{names: ". source", instead: shellWithArgument, isShell: true}
-	env    = &language{names: "env", flag: flag(`-[iv]*S|--split-string`), safe: `PROGRAM {}`, isShell: true}
+	env    = &language{names: "env", flag: lazy.Regexp(`^(?:-[iv]*S|--split-string)=?`), safe: `PROGRAM {}`, isShell: true}
 	watch  = &language{names: "watch", valued: `-\w*[nq]|--interval`, safe: `-x PROGRAM {}`, isShell: true}
 	ssh    = &language{names: "ssh", valued: `-[46AaCfGgKkMNnqsTtVvXxYy]*[BbcDEeFIiJLlmOoPpQRSWw]`,
 		instead: `sh -c 'printf %s "$1" | ssh HOST "$2"' sh {} 'value=$(cat); ... "$value"'`, isShell: true}
-	su = &language{names: "su runuser", flag: flag(`-[flmpP]*c|--command`),
+	su = &language{names: "su runuser", flag: lazy.Regexp(`^(?:-[flmpP]*c|--command)=?`),
 		safe: `USER -c '... "$1"' -- sh {}`, isShell: true, hasOperands: true}
-	database = &language{names: "psql mysql mariadb duckdb", flag: flag(`-c|-e|--command|--execute`),
+	database = &language{names: "psql mysql mariadb duckdb", flag: lazy.Regexp(`^(?:-c|-e|--command|--execute)=?`),
 		safe: `with {} in a variable of the database's client`, isQuery: true, hasOperands: true}
 	sqlite = &language{names: "sqlite", valued: `--?(?:cmd|init|newline|nullvalue|separator)`,
 		instead: `python3 -c 'import sqlite3, sys; ... execute("... ?", sys.argv[1:])' {}`, isQuery: true}
@@ -48,25 +48,23 @@ var (
 
 var languages = []*language{
 	shell, eval, source, env, watch, ssh, su, database, sqlite,
-	{names: "flock", flag: flag(`-c|--command`), safe: `FILE ` + shellWithArgument, isShell: true, hasOperands: true},
-	{names: "script", flag: flag(`-[aefq]*c|--command`), instead: `env VALUE={} script -c '... "$VALUE"'`, isShell: true, hasOperands: true},
-	{names: "fish csh tcsh", flag: flag(`-[a-z]*c|--command`), special: "$`!", safe: `-c '... "$argv[1]"' {}`},
-	{names: "python pypy", flag: flag(`-[bBdEiIOPqsSuv]*c`), valued: `-[WX]`, safe: `-c 'import sys; ... sys.argv[1]' {}`},
-	{names: "node nodejs bun", flag: flag(`-pe|-e|-p|--eval|--print`), safe: `-e '... process.argv[1]' -- {}`, slashes: true},
-	{names: "deno", flag: flag(`eval`), safe: `eval '... Deno.args[0]' {}`, slashes: true},
-	{names: "perl", flag: flag(`-[alnpstw0-9]*[eE]`), special: "$@", safe: `-e '... $ARGV[0]' -- {}`},
-	{names: "ruby", flag: flag(`-[alnpsw]*e`), special: "#", safe: `-e '... ARGV[0]' -- {}`},
-	{names: "php", flag: flag(`-r`), special: "$", safe: `-r '... $argv[1]' -- {}`, slashes: true},
-	{names: "R Rscript", flag: flag(`-e`), safe: `-e '... tail(commandArgs(), 1)' --args {}`},
-	{names: "julia", flag: flag(`-e|-E|--eval`), special: "$", safe: `-e '... ARGS[1]' -- {}`},
-	{names: "lua luajit", flag: flag(`-e`), safe: `script.lua {}`},
-	{names: "pwsh powershell", flag: flag(`-[cC]ommand|-c`), special: "$`", safe: `-File script.ps1 {}`},
+	{names: "flock", flag: lazy.Regexp(`^(?:-c|--command)=?`), safe: `FILE ` + shellWithArgument, isShell: true, hasOperands: true},
+	{names: "script", flag: lazy.Regexp(`^(?:-[aefq]*c|--command)=?`), instead: `env VALUE={} script -c '... "$VALUE"'`, isShell: true, hasOperands: true},
+	{names: "fish csh tcsh", flag: lazy.Regexp(`^(?:-[a-z]*c|--command)=?`), special: "$`!", safe: `-c '... "$argv[1]"' {}`},
+	{names: "python pypy", flag: lazy.Regexp(`^(?:-[bBdEiIOPqsSuv]*c)=?`), valued: `-[WX]`, safe: `-c 'import sys; ... sys.argv[1]' {}`},
+	{names: "node nodejs bun", flag: lazy.Regexp(`^(?:-pe|-e|-p|--eval|--print)=?`), safe: `-e '... process.argv[1]' -- {}`, slashes: true},
+	{names: "deno", flag: lazy.Regexp(`^(?:eval)=?`), safe: `eval '... Deno.args[0]' {}`, slashes: true},
+	{names: "perl", flag: lazy.Regexp(`^(?:-[alnpstw0-9]*[eE])=?`), special: "$@", safe: `-e '... $ARGV[0]' -- {}`},
+	{names: "ruby", flag: lazy.Regexp(`^(?:-[alnpsw]*e)=?`), special: "#", safe: `-e '... ARGV[0]' -- {}`},
+	{names: "php", flag: lazy.Regexp(`^(?:-r)=?`), special: "$", safe: `-r '... $argv[1]' -- {}`, slashes: true},
+	{names: "R Rscript", flag: lazy.Regexp(`^(?:-e)=?`), safe: `-e '... tail(commandArgs(), 1)' --args {}`},
+	{names: "julia", flag: lazy.Regexp(`^(?:-e|-E|--eval)=?`), special: "$", safe: `-e '... ARGS[1]' -- {}`},
+	{names: "lua luajit", flag: lazy.Regexp(`^(?:-e)=?`), safe: `script.lua {}`},
+	{names: "pwsh powershell", flag: lazy.Regexp(`^(?:-[cC]ommand|-c)=?`), special: "$`", safe: `-File script.ps1 {}`},
 	{names: "jq", valued: `--indent`, safe: `--arg value {} '... $value'`, isQuery: true},
 	// awk -v would interpret the backslashes of a value.
 	{names: "awk gawk mawk nawk", valued: `-[vF]`, instead: `env VALUE={} awk '... ENVIRON["VALUE"]'`},
 }
-
-func flag(spellings string) func() *regexp.Regexp { return lazy.Regexp(`^(?:` + spellings + `)=?`) }
 
 var (
 	// isWrapper matches what may stand before the name of the program that a command runs.
