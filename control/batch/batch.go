@@ -31,20 +31,23 @@ type Possible func(sn *state.Snapshot, t *task.Task) (ok bool, because string)
 // Service has the work of a control node for batches. The leader runs Feed, Move and Expire; the other
 // methods work on every node, and may be called concurrently.
 type Service struct {
-	log      Log
-	possible Possible
-	box      *seal.Box
-	logger   *slog.Logger
-	uploads  *shares.Pool
-	turns    atomic.Pointer[turns]          // nil unless Feed runs
-	skipped  *lru.Cache[pieceKey, []uint32] // see OriginalIndex
-	keeping  Keeping
+	log       Log
+	possible  Possible
+	box       *seal.Box
+	logger    *slog.Logger
+	uploads   *shares.Pool
+	turns     atomic.Pointer[turns]          // nil unless Feed runs
+	skipped   *lru.Cache[pieceKey, []uint32] // see OriginalIndex
+	sentFiles *lru.Cache[fileKey, bool]      // see SendsFile
+	keeping   Keeping
 }
 
 // New returns a Service.
 func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger, keeping Keeping) *Service {
 	skipped, _ := lru.New[pieceKey, []uint32](cachedPieces) // fails only for a size below 1
-	return &Service{log: log, possible: possible, box: box, logger: logger, keeping: keeping, uploads: shares.NewPool(allUploads), skipped: skipped}
+	sentFiles, _ := lru.New[fileKey, bool](cachedFiles)
+	return &Service{log: log, possible: possible, box: box, logger: logger, keeping: keeping,
+		uploads: shares.NewPool(allUploads), skipped: skipped, sentFiles: sentFiles}
 }
 
 // ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which

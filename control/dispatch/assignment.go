@@ -59,7 +59,8 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		sent.Spec = withListedFiles(sent.Spec)
 	}
 	if b := sn.Batch(t.Batch); b != nil && b.TimeZone != "" {
-		setTimeZone(&sent.Spec, a.GetSecrets().GetEnv(), b.TimeZone)
+		isSent := func(path string) bool { return s.cfg.Batches.SendsFile(b, path) }
+		setTimeZone(&sent.Spec, a.GetSecrets().GetEnv(), b.TimeZone, isSent)
 	}
 	if lacks := lacking(&sent, s.logVersion); lacks != "" {
 		return nil, &task.Result{Outcome: task.Interrupted, Blame: task.BlameNode, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}

@@ -19,6 +19,7 @@ import (
 type Batches interface {
 	AwaitTurn(ctx context.Context, item *task.Task) error
 	PinImage(ctx context.Context, batch task.ID, proposed task.ImagePin) (task.ImagePin, error)
+	SendsFile(b *state.Batch, path string) bool
 	Variables(sn *state.Snapshot, b *state.Batch, item task.ID) ([]string, error)
 }
 

@@ -71,7 +71,7 @@ func TestAProgramGetsTheFileOfTheTimeZoneThatApplies(t *testing.T) {
 		{env: []string{"TZ="}, wantEnv: []string{"TZ="}},
 	} {
 		spec := task.Spec{Env: c.env}
-		setTimeZone(&spec, c.secretEnv, "Europe/Berlin")
+		setTimeZone(&spec, c.secretEnv, "Europe/Berlin", func(string) bool { return false })
 		file := ""
 		if len(spec.Files) > 0 {
 			file = strings.TrimPrefix(spec.Files[0].Path, zoneDirectory)
@@ -79,5 +79,26 @@ func TestAProgramGetsTheFileOfTheTimeZoneThatApplies(t *testing.T) {
 		if !slices.Equal(spec.Env, c.wantEnv) || file != c.wantFile {
 			t.Errorf("%+v: got the variables %q and the file %q", c, spec.Env, file)
 		}
+	}
+}
+
+func TestTheFileOfTheTimeZoneGivesWayToTheTasksOwn(t *testing.T) {
+	const berlin = zoneDirectory + "Europe/Berlin"
+	for own, wantAdded := range map[string]int{
+		"/usr/share": 0, "/usr/share/zoneinfo": 0, berlin: 0, berlin + "/below": 0,
+		"/usr/share/zone": 1, zoneDirectory + "Asia": 1, berlin + "2": 1,
+	} {
+		for _, spec := range []task.Spec{{Datasets: []task.DatasetMount{{Path: own}}}, {Files: []task.File{{Path: own}}}} {
+			before := len(spec.Files)
+			setTimeZone(&spec, nil, "Europe/Berlin", func(string) bool { return false })
+			if added := len(spec.Files) - before; added != wantAdded || !slices.Contains(spec.Env, "TZ=Europe/Berlin") {
+				t.Errorf("%s with %d data sets: got %d more files and %q", own, len(spec.Datasets), added, spec.Env)
+			}
+		}
+	}
+	var spec task.Spec
+	setTimeZone(&spec, nil, "Europe/Berlin", func(path string) bool { return path == berlin })
+	if len(spec.Files) > 0 {
+		t.Error("the file replaces one from a tar")
 	}
 }
