@@ -232,7 +232,7 @@ func (s *session) show(id string, e attach.Event) error {
 		s.output.Gap(e.Gap.Stream, e.Gap.Offset)
 	case e.Attempt != 0:
 		s.attempted(e.Attempt)
-		s.output.Begin(e.Attempt)
+		s.output.Begin(id, e.Attempt)
 	case e.State != nil:
 		s.state.Store(e.State.State)
 		s.sayWhyItWaits(id, e.State.WaitingBecause)

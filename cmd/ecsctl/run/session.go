@@ -73,7 +73,7 @@ func (s *session) follow(ctx context.Context, id string) error {
 	var waiting sync.WaitGroup
 	waiting.Go(func() { s.explain(watch, id) })
 	attached := func(after string) events { return s.client.Attached(ctx, id, after) }
-	err := s.output.Events(outlastOutages(ctx, attached, s.Say), func(t *api.Task) {
+	err := s.output.Events(id, outlastOutages(ctx, attached, s.Say), func(t *api.Task) {
 		s.state.Store(t.State)
 		s.attempted(t.LastAttempt())
 		s.ShowImage(id, t.ImageProgress)

@@ -1,6 +1,7 @@
 package output_test
 
 import (
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -69,9 +70,28 @@ func TestAFileWithBothStreamsHoldsOnlyTheLastAttempt(t *testing.T) {
 	file, content := redirect(t, os.O_APPEND)
 	i := invoke(retried(t, "first", "other"))
 	i.Stdout, i.Stderr = file, file
-	const want = "oldecsctl: attempt 1 has ended; the output of attempt 2 follows\not<err>her"
+	want := "old" + removal(1) + "ot<err>her"
 	if status := i.Run([]string{"run", "busybox"}); status != 0 || content() != want {
 		t.Errorf("got status %d and %q, want %q", status, content(), want)
+	}
+}
+
+// removal is the message after an attempt whose output was removed from a file.
+func removal(attempt int) string {
+	return fmt.Sprintf("ecsctl: attempt %d has ended; the output of attempt %d follows. That of attempt %[1]d was removed "+
+		"from the redirected stdout: `ecsctl logs --attempt %[1]d t1` shows what the cluster has of it, "+
+		"and --all-attempts keeps it in a log\n", attempt, attempt+1)
+}
+
+func TestALogNamesEachAttemptThatWasRemovedFromIt(t *testing.T) {
+	for _, args := range []string{"run busybox", "logs -f t1"} {
+		file, content := redirect(t, os.O_APPEND)
+		i := invoke(retried(t, "first", "second", "other"))
+		i.Stdout, i.Stderr = file, file
+		want := "old" + removal(1) + removal(2) + "ot<err>her"
+		if status := i.Run(strings.Fields(args)); status != 0 || content() != want {
+			t.Errorf("%s: got status %d and %q, want %q", args, status, content(), want)
+		}
 	}
 }
 

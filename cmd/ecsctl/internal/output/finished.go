@@ -16,7 +16,7 @@ const keepMore = "use --max-output to keep more (beyond 64MiB the cluster needs 
 // Rest prints what has not been printed yet of a finished task's output, or only the last
 // lines of each stream.
 func (p *Printer) Rest(ctx context.Context, t *api.Task, lines int) error {
-	p.Begin(t.LastAttempt()) // no event has announced an attempt that wrote nothing
+	p.Begin(t.ID, t.LastAttempt()) // no event has announced an attempt that wrote nothing
 	for i, kept := range []*api.Stream{t.Stdout, t.Stderr} {
 		if stream := streams[i]; kept != nil && p.to[stream] != nil {
 			if err := p.restOf(ctx, t, stream, kept, lines); err != nil {

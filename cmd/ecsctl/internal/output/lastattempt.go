@@ -79,14 +79,18 @@ func (l *lastAttempt) skipRepeated(p []byte) []byte {
 // isExact reports whether stdout holds exactly what the current attempt has written.
 func (l *lastAttempt) isExact() bool { return l.repeated == nil }
 
-// restart prepares for the output of another attempt.
-func (l *lastAttempt) restart() {
-	if l.printed.length == 0 || l.takeBack() {
+// restart prepares for the output of another attempt. It reports whether it has removed output from a file.
+func (l *lastAttempt) restart() bool {
+	if l.printed.length == 0 {
+		return false
+	}
+	if l.takeBack() {
 		l.printed, l.repeated = digest{}, nil
-		return
+		return true
 	}
 	l.repeated = new(digest)
 	l.repeated.hash.SetSeed(l.printed.hash.Seed())
+	return false
 }
 
 // takeBack removes what was printed, if stdout is a file that nobody else has written to meanwhile. It reports whether

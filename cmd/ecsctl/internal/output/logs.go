@@ -57,14 +57,14 @@ func (p *Printer) Logs(ctx context.Context, id string, o LogsOptions) error {
 		p.timeout = logsTimeout
 	case !o.Follow:
 		p.timeout = logsTimeout
-		p.Begin(task.LastAttempt())
+		p.Begin(task.ID, task.LastAttempt())
 		return p.printSoFar(ctx, task, lines)
 	default:
 		if err := p.skipEarlierLines(ctx, task, lines); err != nil {
 			return err
 		}
 		lines = AllLines // the earlier lines are skipped already
-		err := p.Events(p.client.Events(ctx, id, ""), func(t *api.Task) { p.image(id, t.ImageProgress) })
+		err := p.Events(id, p.client.Events(ctx, id, ""), func(t *api.Task) { p.image(id, t.ImageProgress) })
 		p.image(id, nil)
 		if cli.IsWriteError(err) {
 			return err
@@ -188,7 +188,7 @@ func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) e
 	if n < 0 || task.State == api.StatePending {
 		return nil
 	}
-	p.Begin(task.LastAttempt())
+	p.Begin(task.ID, task.LastAttempt())
 	for stream := range p.to {
 		last := &lastLines{n: n}
 		if err := p.written(ctx, last, task, stream, soFar); err != nil {

@@ -42,7 +42,8 @@ const tailBytes = 4 << 10
 var streams = []string{api.Stdout, api.Stderr}
 
 // AllAttemptsUsage is the help of the flag --all-attempts.
-const AllAttemptsUsage = "print the stdout of every attempt, as for a log; by default a file or a pipe gets only that of the last one"
+const AllAttemptsUsage = "print the stdout of every attempt, as for a log; by default a pipe gets only that of the last one, " +
+	"and a retry removes the earlier attempt's output from a file, after 2>&1 also its stderr"
 
 // NewPrinter returns a printer for the output of one task. Without allAttempts, a stdout that is not a terminal ends up
 // with exactly the bytes of the last attempt, or the printer is Incomplete.
@@ -79,14 +80,14 @@ func (p *Printer) EndOfStderr() string { return string(p.stderr) }
 func (p *Printer) SkipTo(stream string, offset int64) { p.shown[stream] = offset }
 
 // Events prints the output in a task's events. For every other event, it passes the updated task to the callback.
-func (p *Printer) Events(events iter.Seq2[api.Event, error], changed func(*api.Task)) error {
+func (p *Printer) Events(id string, events iter.Seq2[api.Event, error], changed func(*api.Task)) error {
 	for e, err := range events {
 		if err != nil {
 			return err
 		}
 		if e.Type != api.EventOutput {
 			changed(e.Task)
-		} else if err := p.piece(e.Output); err != nil {
+		} else if err := p.piece(id, e.Output); err != nil {
 			return err
 		}
 	}
@@ -94,12 +95,12 @@ func (p *Printer) Events(events iter.Seq2[api.Event, error], changed func(*api.T
 }
 
 // piece prints what is new in a piece of output.
-func (p *Printer) piece(o *api.OutputEvent) error {
+func (p *Printer) piece(id string, o *api.OutputEvent) error {
 	data, err := o.Content()
 	if err != nil || o.Attempt < p.attempt || p.to[o.Stream] == nil {
 		return err
 	}
-	p.Begin(o.Attempt)
+	p.Begin(id, o.Attempt)
 	if o.Offset > p.shown[o.Stream] {
 		p.Gap(o.Stream, o.Offset)
 	}
@@ -112,16 +113,19 @@ func (p *Printer) Gap(stream string, offset int64) {
 	p.shown[stream], p.incomplete = offset, true
 }
 
-// Begin switches to the output of a later attempt, and says so.
-func (p *Printer) Begin(attempt int) {
+// Begin switches to the output of a task's later attempt, and says so.
+func (p *Printer) Begin(id string, attempt int) {
 	if attempt <= p.attempt {
 		return
 	}
-	if p.last != nil {
-		p.last.restart() // before the message, which may go to the same file
-	}
-	if p.attempt > 0 && len(p.shown) > 0 {
-		p.say("attempt %d has ended; the output of attempt %d follows", p.attempt, attempt)
+	const follows = "attempt %d has ended; the output of attempt %d follows"
+	removed := p.last != nil && p.last.restart() // before the message, which may go to the same file
+	switch {
+	case removed:
+		p.say(follows+". That of attempt %[1]d was removed from the redirected stdout: `ecsctl logs --attempt %[1]d %[3]s` "+
+			"shows what the cluster has of it, and --all-attempts keeps it in a log", p.attempt, attempt, id)
+	case p.attempt > 0 && len(p.shown) > 0:
+		p.say(follows, p.attempt, attempt)
 	}
 	p.attempt, p.incomplete = attempt, false
 	clear(p.shown)
