@@ -7,13 +7,13 @@ import (
 
 // scripts says for each script what the refusal advises, or "" if no format with a backslash reaches a program.
 var scripts = map[string]string{
-	`date "+\%F"`:                   `"+%F"`,
-	`date '+\%Y-\%m' >log`:          `'+%Y-%m'`,
-	`echo "$(date "+\%-d")"`:        `"+%-d")"`,
-	`echo "$(date) \%s"`:            `%s"`,
-	`curl -w "\%{http_code}" url`:   `"%{http_code}"`,
-	"python <<'E'\nprint('\\%Y')":   `print('%Y')`,
-	"# it's late\ndate '+\\%F'":     `'+%F'`,
+	`date "+\%F"`:                   `+%F`,
+	`date '+\%Y-\%m' >log`:          `+%Y-%m`,
+	`echo "$(date "+\%-d")"`:        `+%-d`,
+	`echo "$(date) \%s"`:            `%s`,
+	`curl -w "\%{http_code}" url`:   `%{http_code}`,
+	"python <<'E'\nprint('\\%Y')":   `%Y`,
+	"# it's late\ndate '+\\%F'":     `+%F`,
 	`date +\%F`:                     "",
 	`echo "it's" $((1+2)) +\%F`:     "",
 	`tar cf "log-$(date +\%F).tar"`: "",
@@ -23,6 +23,26 @@ var scripts = map[string]string{
 	`echo "\\%F"`:                   "",
 	`psql -c "... LIKE '100\%'"`:    "",
 	`date "+%F"`:                    "",
+
+	"cat <<E\nit's\nE\ndate +\\%F":               "",
+	"cat <<-'E' >a\n\tx\n\tE\ndate +\\%F":        "",
+	"cat <<A << \\B # both\nB\nA\nB\ndate +\\%F": "",
+	"cat <<E >log-$(date +\\%F) \\\n+\\%F\nx\nE": "",
+	"cat <<E\n$(date +\\%F)\nE":                  "",
+	"bash -e <<'E'\ndate +\\%F\nE":               "",
+	"echo $((1<<2))\ndate +\\%F":                 "",
+	"cat <<E\nEE\n E\n+\\%F\nE":                  `+%F`,
+	"cat <<A <<B\nA\n+\\%F\nB":                   `+%F`,
+	"cat <<E\nit's\nE\ndate '+\\%F'":             `+%F`,
+
+	`sh -c "date +\%F"`:                  "",
+	`cd /; /bin/bash -e -c 'date +\%F'`:  "",
+	`sh -c "echo \"it's\" $(date +\%F)"`: "",
+	`sh -c "date \"+\%F\""`:              `+%F`,
+	`sh -c 'date "+\%F"'`:                `+%F`,
+	`sh -c "echo $(date "+\%F")"`:        `+%F`,
+	`sh -c 'date "$1"' sh '+\%F'`:        `+%F`,
+	`ssh -c "date +\%F"`:                 `+%F`,
 }
 
 func TestACrontabsBackslashIsRefusedIfItWouldStay(t *testing.T) {
