@@ -162,13 +162,13 @@ setNetwork:
     answer: {network: hosts, allow_hosts: [example.com], refused_hosts: []}
 
 getOutput:
-  - path: /v2/tasks/$TASK_ID/output?stream=stdout
+  - path: /v2/tasks/$TASK_ID/output?stream=stdout&follow=true
     curl: |
       curl --fail -u "$ECS_KEY:$ECS_SECRET" \
-        "${ECS_ENDPOINT%%,*}/v2/tasks/$TASK_ID/output?stream=stdout"
+        "${ECS_ENDPOINT%%,*}/v2/tasks/$TASK_ID/output?stream=stdout&follow=true"
     go: |
       out, err := client.Output(ctx, os.Getenv("TASK_ID"),
-          api.Stdout, api.OutputOptions{})
+          api.Stdout, api.OutputOptions{Follow: true})
       CHECK
       defer out.Close()
       _, err = io.Copy(os.Stdout, out)
