@@ -173,3 +173,29 @@ func TestAScheduledRunIsNotLastAndMayBeOutdated(t *testing.T) {
 	stdout, _, _ := s.run("", "show", "--last")
 	mentions(t, stdout, otherID)
 }
+
+func TestARetryIsNotDeletedWhileItKeepsItemsFromRunningTwice(t *testing.T) {
+	w := newTeam(t)
+	for _, withIDs := range []bool{false, true} {
+		w.mended.Store(0)
+		w.ecsctl(1, "a\nb!\nc!!", "batch run --name mail --at-most-once i")
+		w.mended.Store(1)
+		w.ecsctl(1, "", "batch retry mail")
+		w.mended.Store(2)
+		w.ecsctl(0, "", "batch retry mail")
+		stdout, _ := w.ecsctl(0, "", "batch ls -q")
+		ids := strings.Fields(stdout) // the newest is first
+		for _, some := range [][]string{ids[:1], ids[:2]} {
+			stdout, stderr := w.ecsctl(1, "", "batch rm "+strings.Join(some, " "))
+			mentions(t, stdout+stderr, "a second time", "ecsctl batch rm ")
+			if stdout != "" {
+				t.Fatalf("these were deleted: %s", stdout)
+			}
+		}
+		all := "mail"
+		if withIDs {
+			all = strings.Join(ids, " ")
+		}
+		w.prints(stdout, "", "batch rm "+all)
+	}
+}

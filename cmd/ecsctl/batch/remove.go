@@ -37,6 +37,9 @@ An ID stands for one batch, whose retries remain.`,
 		var faults []error
 		for i, one := range oneByOne(args) {
 			found, err := find(ctx, client, one)
+			if err == nil && len(found.batches) > 0 {
+				err = checkNothingRunsTwice(ctx, client, found.batches[0], args)
+			}
 			if err == nil {
 				err = remove(ctx, e, client, found.batches)
 			}
@@ -62,6 +65,29 @@ func clusterFails(err error) bool {
 	refusal, refused := errors.AsType[*api.Problem](err)
 	_, unreachable := errors.AsType[*url.Error](err)
 	return unreachable || refused && refusal.Status >= http.StatusInternalServerError
+}
+
+// checkNothingRunsTwice refuses to delete a retry that alone records the success of items that may run at most once. That
+// record is needed while an earlier batch can be retried, unless args deletes that batch too.
+func checkNothingRunsTwice(ctx context.Context, client *api.Client, retry *api.Batch, args []string) error {
+	if retry.Counts.Succeeded == 0 || !retry.Finished() {
+		return nil
+	}
+	for id := retry.RetryOf; id != ""; {
+		earlier, err := client.Batch(ctx, id, 0)
+		if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if earlier.Spec.Delivery == api.DeliveryAtMostOnce && !slices.Contains(args, id) {
+			return fmt.Errorf("batch %s has --at-most-once, but without its retry %s, another retry would run successful items "+
+				"a second time: delete it first, with `ecsctl batch rm %[1]s`", id, retry.ID)
+		}
+		id = earlier.RetryOf
+	}
+	return nil
 }
 
 // remove deletes the first of the batches last, so that a repeated command still finds the rest by their name.
