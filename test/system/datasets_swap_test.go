@@ -4,6 +4,7 @@ package system
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -75,5 +76,30 @@ func (s dataStage) deletionUnderTask(t *testing.T, agent string) {
 	}
 	if reason := got.Attempts[0].Reason; !strings.Contains(reason, "the data set live was deleted") {
 		t.Errorf("the first attempt has the reason %q", reason)
+	}
+}
+
+// A large data set takes seconds to delete. One task ends in that time, and another one begins in it.
+func (s dataStage) slowDeletion(t *testing.T, agent string) {
+	const parts = 40
+	part := func(i int) string { return fmt.Sprint("live/part", i) }
+	s.replace(t, "old")
+	for i := range parts {
+		s.write(t, part(i)+"/file", "")
+	}
+	script := `while [ -e /live/part0 ]; do usleep 20000; done; ls /live`
+	earlier := s.Start(t, 0, withData("live:/live", agent, script))
+	harness.Within(t, time.Minute, "the task runs", func() bool { return s.Task(0, earlier.ID).State == api.StateRunning })
+	must(t, os.RemoveAll(s.path(part(0))))
+	later := s.Start(t, 0, withData("live:/live", agent, script))
+	for i := 1; i < parts; i++ {
+		time.Sleep(100 * time.Millisecond) // This stands for the deletion of many files.
+		must(t, os.RemoveAll(s.path(part(i))))
+	}
+	s.replace(t, "new")
+	for _, id := range []string{earlier.ID, later.ID} {
+		if got := s.Await(t, id, time.Minute); harness.CodeOf(got) != "0" || got.Stdout.Data != "version\n" {
+			t.Errorf("got %s %s and %+v, want the result with the new data set", got.Outcome, got.Reason, got.Stdout)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"ecs/agent/runtime/mountinfo"
 )
@@ -30,9 +31,13 @@ type Bind struct {
 // layout describes the directory of a data set at one moment.
 type layout struct {
 	// binds has the directory itself, and then the mounts below it. Their targets are relative to the directory.
-	binds []Bind
-	stamp stamp
+	binds   []Bind
+	stamp   stamp
+	mayList bool // mayList is the result of MayList.
 }
+
+// isFresh reports whether the directory has changed so recently that it may be in the middle of a deletion.
+func (l layout) isFresh() bool { return l.mayList && isRecent(time.Unix(0, l.stamp.changed)) }
 
 func (l layout) equal(other layout) bool {
 	return l.stamp.inode == other.stamp.inode && slices.Equal(l.binds, other.binds)
@@ -67,7 +72,7 @@ func inspect(ctx context.Context, path string) (layout, error) {
 		return layout{}, fmt.Errorf("%s is empty, so its disk may not be mounted", path)
 	}
 	root := filepath.Join(holder.Root, strings.TrimPrefix(dir, holder.Point))
-	found := layout{stamp: stampOf(info)}
+	found := layout{stamp: stampOf(info), mayList: MayList(holder)}
 	found.binds = []Bind{{Source: dir, Device: holder.Device, Root: root}}
 	var points []string
 	for _, m := range below {

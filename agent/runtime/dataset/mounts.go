@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"os"
 
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -23,7 +24,7 @@ func (m *Monitor) Prepare(ctx context.Context, mounts []task.DatasetMount) (prep
 		if s == nil {
 			return Mounts{}, Unavailable(mount.Name)
 		}
-		found, version, err := s.checkNow(ctx)
+		found, version, err := s.checkWhole(ctx)
 		if err != nil {
 			return Mounts{}, err
 		}
@@ -35,6 +36,20 @@ func (m *Monitor) Prepare(ctx context.Context, mounts []task.DatasetMount) (prep
 		}
 	}
 	return prepared, nil
+}
+
+// checkWhole is like checkNow, but waits for the end of a deletion that is in progress.
+func (s *source) checkWhole(ctx context.Context) (layout, context.Context, error) {
+	before, version, err := s.checkNow(ctx)
+	if err != nil || !before.isFresh() {
+		return before, version, err
+	}
+	isDeleted := IsDeleted(ctx, func() (*os.File, error) { return os.Open(before.binds[0].Source) })
+	found, version, err := s.checkNow(ctx)
+	if err == nil && isDeleted && found.equal(before) {
+		return layout{}, nil, Unavailable(s.Name)
+	}
+	return found, version, err
 }
 
 // checkNow returns the result of a check that begins after the call. Without that check, a task could get the empty
@@ -61,12 +76,12 @@ func (s *source) checkNow(ctx context.Context) (layout, context.Context, error) 
 }
 
 // isUntouched reports whether the path certainly still leads to the directory that the last check has found, and that
-// directory has the same entries.
+// directory has the same entries, and is not being deleted.
 func (s *source) isUntouched() bool {
 	now, err := cachedStamp(s.Path)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return err == nil && now == s.layout.stamp
+	return err == nil && now == s.layout.stamp && !s.layout.isFresh()
 }
 
 // Check returns a *runtime.Failure if one of the data sets has been withdrawn or replaced since Prepare, even a moment
@@ -74,7 +89,7 @@ func (s *source) isUntouched() bool {
 func (m Mounts) Check(ctx context.Context) error {
 	for i, s := range m.sources {
 		if !s.isUntouched() {
-			if _, _, err := s.checkNow(ctx); err != nil {
+			if _, _, err := s.checkWhole(ctx); err != nil {
 				return err
 			}
 		}
