@@ -103,3 +103,22 @@ func (s dataStage) slowDeletion(t *testing.T, agent string) {
 		}
 	}
 }
+
+func (s dataStage) deletionUnderSandbox(t *testing.T, agent string) {
+	s.replace(t, "old")
+	req := withData("live:/live", agent, "")
+	req.Command = nil
+	b := s.openBox(t, req)
+	b.sh(t, "echo own >/own")
+	s.replace(t, "new")
+	for _, args := range [][]string{{"exec", b.ID(), "ls", "/live"}, {"cp", b.ID() + ":/live", t.TempDir()}} {
+		if _, said, code := s.Ecsctl(args...); code == 0 || !strings.Contains(said, "pause and resume") {
+			t.Errorf("%s: got the status %d and %q, want a refusal with the remedy", args[0], code, said)
+		}
+	}
+	b.pause(t)
+	b.resume(t)
+	if got := b.sh(t, "cat /own /live/version"); got != "own\nnew" {
+		t.Errorf("got %q after a pause and a resume", got)
+	}
+}

@@ -64,6 +64,7 @@ func TestDatasets(t *testing.T) {
 		t.Run("swaps on "+agent, func(t *testing.T) { s.swaps(t, agent) })
 		t.Run("a deletion under a task on "+agent, func(t *testing.T) { s.deletionUnderTask(t, agent) })
 		t.Run("a slow deletion on "+agent, func(t *testing.T) { s.slowDeletion(t, agent) })
+		t.Run("a deletion under a sandbox on "+agent, func(t *testing.T) { s.deletionUnderSandbox(t, agent) })
 		if !inGVisor() { // gVisor does not say why a start has failed.
 			t.Run("a file in the way on "+agent, func(t *testing.T) { s.fileInTheWay(t, agent) })
 		}

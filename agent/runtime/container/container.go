@@ -204,7 +204,11 @@ func (c *container) Tunnel(ctx context.Context) (io.ReadWriteCloser, error) {
 		return nil, err
 	}
 	c.weight.boost()
-	return c.helper.open(ctx)
+	call, err := c.helper.open(ctx)
+	if err != nil || !c.isSandbox || len(c.datasets) == 0 {
+		return call, err
+	}
+	return &dataCall{ReadWriteCloser: call, emptiedDataset: func() string { return c.emptiedDataset(ctx) }}, nil
 }
 
 // CopyOut implements runtime.Container.
