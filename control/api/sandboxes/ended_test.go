@@ -1,6 +1,7 @@
 package sandboxes_test
 
 import (
+	"crypto/sha256"
 	"net/http"
 	"strings"
 	"testing"
@@ -102,5 +103,26 @@ func TestAMoveDoesNotHideACrash(t *testing.T) {
 		}
 		answer := w.Do(http.MethodPost, "/v2/tasks/"+string(id)+"/exec", echo)
 		w.ProblemSays(answer, http.StatusConflict, api.CodeRolledBack, "lost all changes since")
+	}
+}
+
+func TestOutputsTellOfARollbackThatNoCallWasToldOf(t *testing.T) {
+	for _, crashes := range []bool{true, false} {
+		w, id, end := savedWorld(t, `,"outputs":["/rows"]`)
+		if crashes {
+			w.Apply(state.LoseAttempt{AttemptID: w.Snapshot().Task(id).Live().AttemptID(id)})
+		} else {
+			end(task.PauseMove, true)
+		}
+		attempt := restart(w, id)
+		w.Print(id, api.OutputsTar, "rows", true)
+		w.Apply(state.Stop{Task: id, Outcome: task.Cancelled})
+		left := &task.Outputs{Bytes: 4, SHA256: sha256.Sum256([]byte("rows"))}
+		w.Finish(attempt, task.Result{Outcome: task.Cancelled, Outputs: left})
+		path := "/v2/tasks/" + string(id) + "/outputs"
+		w.ProblemSays(w.Do(http.MethodGet, path, ""), http.StatusConflict, api.CodeOutputTruncated, "processes")
+		if got := w.Do(http.MethodGet, path, "", api.HeaderPartial, "true"); string(got.Body) != "rows" {
+			t.Errorf("got %d %s, want the files for a caller that accepts a part", got.Status, got.Body)
+		}
 	}
 }

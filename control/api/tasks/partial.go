@@ -18,15 +18,18 @@ const howToAcceptPart = "To get that part, send the header '" + api.HeaderPartia
 func etagOf(st *task.Stream) string { return `"` + codec.HashOf(st) + `"` }
 
 // refuseTruncated refuses a request whose response would end where a finished stream was cut, because the caller would
-// take that for the end of the output.
+// take that for the end of the output. The same holds for the files of a sandbox whose rollback no call has reported.
 func refuseTruncated(r *route.Request, t *task.Task, name string) error {
 	st := t.Result.Stream(name)
-	if !st.Truncated || r.AcceptsPartial() || r.Method == http.MethodHead || asksForKeptRange(r, st) {
+	wasCutOff := name == api.OutputsTar && t.Rollback.Untold()
+	if !st.Truncated && !wasCutOff || r.AcceptsPartial() || r.Method == http.MethodHead || asksForKeptRange(r, st) {
 		return nil
 	}
 	what := fmt.Sprintf("the program wrote %d bytes to %s, and only the first %d are kept (max_output)",
 		st.Bytes, name, st.Kept)
-	if name == api.OutputsTar {
+	if wasCutOff {
+		what = "the archive may have only a part of the results: " + t.Rollback.Explain()
+	} else if name == api.OutputsTar {
 		what = "some files did not fit into the archive (max_outputs), which has only the others"
 	}
 	return &api.Problem{Code: api.CodeOutputTruncated, Task: string(t.ID), Detail: what + ". " + howToAcceptPart}

@@ -210,6 +210,8 @@ class Result(_Ending):
             content = read_file(source, posixpath.normpath(path).lstrip("/"))
         if content is None:
             raise self._incomplete(self._not_kept(path) or [f"{path} is not a file among the task's outputs"])
+        if problems := self._untold_rollback():
+            raise self._incomplete(problems)
         return content
 
     def download(self, path: str, to: LocalPath) -> None:
@@ -337,7 +339,14 @@ class Result(_Ending):
         lines += [f"{other!r} did not fit into the limits for outputs" for other in named if concerns(other)]
         if outputs.get("truncated") and (not named or outputs.get("left_out_count", 0) > len(named)):
             lines.append("some files did not fit into the limits for outputs")
-        return lines
+        return lines + self._untold_rollback()
+
+    def _untold_rollback(self) -> list[str]:
+        """Return a line if a sandbox has ended before any call could report its rollback."""
+        rollback = self.record.get("rollback")
+        if not rollback or rollback.get("reported"):
+            return []
+        return [f"the sandbox was cut off at {rollback['to']}, so its files may be incomplete (download saves them)"]
 
     def _incomplete(self, problems: list[str]) -> Error:
         more = f"; and {len(problems) - 5} more" if len(problems) > 5 else ""

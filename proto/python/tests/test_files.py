@@ -245,3 +245,12 @@ class Unpacking(Case):
         self.assertIn("has not created /log", self.refused(result, "/log")[0])
         result.download("/out/a", self.to)
         self.assertEqual(os.listdir(self.to), ["a"])
+
+    def test_a_rollback_that_no_call_was_told_of_is_raised(self):
+        result = self.result(("out/a", FILE, "a"))
+        result.record["rollback"] = {"to": "2027-01-01T00:00:00Z", "reported": False}
+        self.assertIn("may be incomplete", self.refused(result)[0])
+        self.assertEqual(os.listdir(self.to), ["a"])
+        self.assertRaises(ecs.FilesIncomplete, result.read_file, "/out/a")
+        result.record["rollback"]["reported"] = True
+        self.assertEqual(result.read_file("/out/a"), b"a")

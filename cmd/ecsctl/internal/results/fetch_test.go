@@ -202,3 +202,21 @@ func TestOneOutputDoesNotReplaceAnother(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyFailsAfterARollbackThatNobodyWasToldOf(t *testing.T) {
+	for _, from := range []string{"t1:/out", "t1:/out/rows"} {
+		for _, r := range []api.Rollback{{}, {FilesKept: true}, {Reported: true}} {
+			s := leaving(t, dir("out/"), file("out/rows", "1"))
+			s.Task.Rollback = &r
+			home := t.TempDir()
+			i := invoke(s)
+			status := i.Run([]string{"cp", from, home})
+			if (status == 0) != r.Reported || strings.Contains(i.Err.String(), "may be incomplete") == r.Reported {
+				t.Errorf("%s after %+v: got status %d, %s", from, r, status, i.Err)
+			}
+			if copied, _ := os.ReadDir(home); len(copied) != 1 {
+				t.Errorf("%s after %+v: got %v, want the files all the same", from, r, copied)
+			}
+		}
+	}
+}

@@ -117,7 +117,16 @@ func (r *files) copy(ctx context.Context, request int) error {
 	if found.IsDir {
 		err = errors.Join(err, notKept(r.task, found.Path))
 	}
-	return err
+	return errors.Join(err, untoldRollback(r.task.Rollback))
+}
+
+// untoldRollback returns an error if a sandbox has ended before any call could report its rollback. r may be nil.
+func untoldRollback(r *api.Rollback) error {
+	if r == nil || r.Reported {
+		return nil
+	}
+	why := task.Rollback{To: r.To, Reason: r.Reason, FilesKept: r.FilesKept}
+	return errors.New("the outputs may be incomplete: " + cli.Printable(why.Explain()))
 }
 
 // notKept returns an error if files at a path are not in the tar, or may not be.
