@@ -1593,8 +1593,8 @@ paths:
       summary: Retry a batch
       description: |
         Submits a new batch with the items that failed, that were cancelled, or whose result the cluster no longer has.
-        Only the owner of a batch may retry it. If the batch's task is `at_most_once`, items that succeeded never run
-        again, even if their result is gone. Items that have succeeded in another retry are left out. A batch has one
+        Only its owner may retry a batch. With `at_most_once`, items that succeeded in it never run again, even if their
+        result is gone. Items that succeeded in another retry are left out until that retry is deleted. A batch has one
         unfinished retry at a time, and the refusal of a second one names the first in `batch`. The retry looks up the
         tag of its image again.
 
