@@ -40,8 +40,10 @@ type DownloadOptions struct {
 //
 // It checks the SHA-256 before it writes the last bytes, so w has all bytes only if they are right.
 // The error has CodeOutputLost if the result is gone, and is that of w if a write has failed. If the
-// result is truncated, Download writes the kept part, and the error has CodeOutputTruncated. The tar
-// comes from an untrusted program: extract it with care, as cmd/ecsctl does.
+// result is truncated, Download writes the kept part, and the error has CodeOutputTruncated. The same
+// holds for the files of a sandbox whose Rollback no call has reported.
+//
+// The tar comes from an untrusted program: extract it with care, as cmd/ecsctl does.
 func (c *Client) Download(ctx context.Context, w io.Writer, t *Task, stream string, o DownloadOptions) error {
 	d := &download{client: c, to: w}
 	head, err := d.describe(t, stream)
@@ -65,8 +67,12 @@ func (c *Client) Download(ctx context.Context, w io.Writer, t *Task, stream stri
 	if err := d.run(ctx); err != nil {
 		return err
 	}
-	if d.truncated && !o.Partial {
+	switch {
+	case o.Partial:
+	case d.truncated:
 		return errTruncated(fmt.Sprintf("task %s has kept only %d bytes of its %s; raise its max_output or max_outputs", t.ID, d.size, stream))
+	case stream == OutputsTar && t.Rollback != nil && !t.Rollback.Reported:
+		return errTruncated(fmt.Sprintf("sandbox %s has lost its processes before it ended, so its files may be incomplete", t.ID))
 	}
 	return nil
 }

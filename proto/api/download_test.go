@@ -100,3 +100,22 @@ func TestDownload(t *testing.T) {
 		})
 	}
 }
+
+func TestFilesAfterAnUnreportedRollbackAreOnlyAPart(t *testing.T) {
+	for _, c := range []struct {
+		reported, partial bool
+		want              error
+	}{{want: &Problem{Code: CodeOutputTruncated}}, {reported: true}, {partial: true}} {
+		client, err := New([]string{"http://a"}, "k", "s", WithTransport(&answers{next: []func(*http.Request) *http.Response{sends(206, digits)}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		task := &Task{ID: "t1", State: StateFinished, Rollback: &Rollback{Reported: c.reported},
+			Outputs: &Outputs{Bytes: 10, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte(digits)))}}
+		var got bytes.Buffer
+		err = client.Download(t.Context(), &got, task, OutputsTar, DownloadOptions{Partial: c.partial})
+		if got.String() != digits || !errors.Is(err, c.want) {
+			t.Errorf("%+v: got %q and %v", c, &got, err)
+		}
+	}
+}

@@ -437,7 +437,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRead'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such task (`not_found`). Or the task requested no files, or its program never ran (`no_outputs`).'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished, so its files are not collected yet (`not_finished`), or some files did not fit into the archive (`output_truncated`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished, so its files are not collected yet (`not_finished`). Or files did not fit, or a sandbox''s `rollback` is unreported (`output_truncated`).'}
         '410': {$ref: '#/components/responses/Problem', description: 'The files could not be kept, or were lost with their node (`output_lost`).'}
         '416': {$ref: '#/components/responses/BadRange'}
         '503': {$ref: '#/components/responses/Later', description: 'The node that holds the output does not respond (`unreachable`), or the object store fails (`store_unavailable`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
