@@ -13,21 +13,15 @@ var (
 	// escapedFormat matches the beginning of a format such as \%F, \%-d or \%{http_code}. It does not match the percent
 	// signs that SQL and TeX escape at the end of a word.
 	escapedFormat = lazy.Regexp(`^\\%[-_^:.]?[[:alnum:]{(]`)
-	shellName     = lazy.Regexp(`^` + shells + `$`)
-	scriptFlag    = lazy.Regexp(`^` + scriptFlags + `$`)
+	shellName     = lazy.Regexp(`^(a|ba|da|k|mk|z)?sh$`)
+	scriptFlag    = lazy.Regexp(`^-[a-z]*c[a-z]*$`)
 	// beforeScript and beforeInput match the end of a script's text if a shell gets the next word or here-document as its
 	// own script.
-	beforeScript = lazy.Regexp(shellCall + ` +` + scriptFlags + ` +$`)
-	beforeInput  = lazy.Regexp(shellCall + ` *$`)
+	beforeScript = lazy.Regexp(`(^|[\s/;&|(\x60])(a|ba|da|k|mk|z)?sh( +-[a-z]+)* +-[a-z]*c[a-z]* +$`)
+	beforeInput  = lazy.Regexp(`(^|[\s/;&|(\x60])(a|ba|da|k|mk|z)?sh( +-[a-z]+)* *$`)
 	quotedWord   = lazy.Regexp(`^(?s:'[^']*'|"(\\.|[^"\\])*")`)
 	// hereOperator matches the operator of a here-document. Its groups are the dash and the delimiter.
 	hereOperator = lazy.Regexp(`^<<(-?)[ \t]*((?:'[^']*'|"[^"]*"|[^\s;&|<>()'"])+)`)
-)
-
-const (
-	shells      = `(a|ba|da|k|mk|z)?sh`
-	scriptFlags = `-[a-z]*c[a-z]*`
-	shellCall   = "(^|[\\s/;&|(`])" + shells + `( +-[a-z]+)*`
 )
 
 // These are the kinds of text in which a format can stand.
