@@ -110,6 +110,7 @@ func TestWrongNamesComeWithWhereTheNamesAre(t *testing.T) {
 
 func TestLogsGoWhereTheyCameFrom(t *testing.T) {
 	s := clitest.NewService(t)
+	s.State = api.StateRunning
 	s.Output = map[string]string{api.Stdout: "out", api.Stderr: "err"}
 	i := invoke(s)
 	if status := i.Run([]string{"tasks", "logs", "t1"}); status != 0 || i.Out.String() != "out" || i.Err.String() != "err" {
