@@ -56,6 +56,10 @@ func TestADevClusterComesBackWithItsSandboxAfterAPowerFailure(t *testing.T) {
 		t.Fatalf("got %+v (%s), want it paused for weeks", got.Paused, got.Reason)
 	}
 	ecsctl("resume", id)
+	_, said, status := c.Ecsctl("exec", id, "true")
+	if status == 0 || !strings.Contains(said, "went back to its last save") {
+		t.Errorf("got status %d and %q, want the first command to report the rollback", status, said)
+	}
 	if notes := ecsctl("exec", id, "cat", "/notes"); notes != "kept" {
 		t.Errorf("got %q", notes)
 	}
