@@ -21,14 +21,21 @@ func Spewed(n int) []byte {
 // Open starts to read a task's output from a control node. path is the part of the URL
 // after the task's id. The caller must close the body.
 func (cl *Client) Open(node *Control, id, path, ranged string) (*http.Response, error) {
+	header := make(http.Header)
+	if ranged != "" {
+		header.Set("Range", ranged)
+	}
+	return cl.OpenWith(node, id, path, header)
+}
+
+// OpenWith is Open with any headers.
+func (cl *Client) OpenWith(node *Control, id, path string, header http.Header) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(cl.c.ctx, http.MethodGet, fmt.Sprintf("http://%s:%d/v2/tasks/%s/%s", node.host.Name(), httpPort, id, path), nil)
 	if err != nil {
 		return nil, err
 	}
+	req.Header = header
 	req.SetBasicAuth("user", "secret")
-	if ranged != "" {
-		req.Header.Set("Range", ranged)
-	}
 	return cl.http.Do(req)
 }
 

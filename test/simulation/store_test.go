@@ -101,10 +101,10 @@ func isStored(t api.Task) bool { return t.Stored != nil && *t.Stored && t.NotSto
 
 func isNotStored(t api.Task) bool { return t.Stored != nil && !*t.Stored && t.NotStoredBecause != "" }
 
-// wantWhole checks that a route returns that many bytes, with the hash of the task's record.
+// wantWhole checks that a route returns all kept bytes, even of a truncated result, with the hash of the task's record.
 func (c stored) wantWhole(id, path string, size int64, hash string) {
 	c.T.Helper()
-	resp, err := c.Client.Open(c.Leader(), id, path, "")
+	resp, err := c.Client.OpenWith(c.Leader(), id, path, http.Header{api.HeaderPartial: {"true"}})
 	if err != nil {
 		c.T.Fatal(err)
 	}
