@@ -46,15 +46,15 @@ func (o Outcome) OfRegistry() bool { return o == ImageUnavailable || o == PullTi
 // "passed on": the task was queued again at once, for another node.
 //
 // The result holds only the consecutive attempts of this kind at the end of the task's history. Any other ended attempt
-// breaks the series, and so does an attempt that was followed by a retry delay. An attempt that is still in progress is
-// ignored.
+// breaks the series, and so does an attempt that was followed by a retry delay or was returned. An attempt that is
+// still in progress is ignored.
 func (t *Task) PassedOn() []Attempt {
 	ended := t.Attempts
 	if t.Live() != nil {
 		ended = ended[:len(ended)-1]
 	}
 	first := len(ended)
-	for first > 0 && ended[first-1].PassedOn && ended[first-1].RetryAt.IsZero() {
+	for first > 0 && ended[first-1].PassedOn && ended[first-1].RetryAt.IsZero() && !ended[first-1].Returned() {
 		first--
 	}
 	return ended[first:]

@@ -47,6 +47,7 @@ package version
 //	   access rules for logins, and blocks of people;
 //	   data sets and GPUs of tasks and nodes, a ceiling on GPUs, and their usage (release 1.5.0)
 //	11 tasks can allow kills for memory; a batch has one digest of its image, and one retry at a time;
+//	   an item whose turn is not near gives its node back, and the leader releases held items at their batch's rate;
 //	   the runs of a schedule have its time zone;
 //	   a move or an automatic pause that ends processes is a rollback; an expired task names a withdrawn data set
 //

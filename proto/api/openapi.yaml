@@ -4503,7 +4503,7 @@ components:
         exit_code: {type: integer, description: 'The program''s exit code. The field is absent unless the program ended by itself.'}
         reason: {type: string, description: 'Why the attempt has this outcome, as human-readable text'}
         saved: {type: boolean, description: 'A pause or a move has ended the attempt and saved the sandbox''s files. The outcome of such an attempt is `interrupted`.'}
-        passed_on: {type: boolean, description: 'The program never started, and the task was queued for another node. Such an attempt does not use up one of the task''s retries.'}
+        passed_on: {type: boolean, description: 'The program never started, and the task was queued again: for another node, or, with the outcome `cancelled`, to wait for its turn in its batch. Such an attempt does not use up one of the task''s retries.'}
         placed: {type: string, format: date-time, description: 'When the attempt got its node, by the leader''s clock'}
         started: {type: string, format: date-time, description: 'When the program started, by the agent''s clock. The field is absent if no start was reported.'}
         ended: {type: string, format: date-time, description: 'When the end was recorded, by the leader''s clock. The field is absent until then.'}

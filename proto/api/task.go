@@ -464,7 +464,8 @@ type Attempt struct {
 	RetryAt time.Time `json:"retry_at,omitzero"`
 	// Saved means that a pause or a move has ended the attempt, and kept its files. Outcome is then interrupted.
 	Saved bool `json:"saved,omitempty"`
-	// PassedOn means that the program never started, and that the task was queued for another node. That costs no retry.
+	// PassedOn means that the program never started, and that the task was queued again: for another node, or, with
+	// OutcomeCancelled, to wait for its turn in its batch. That costs no retry.
 	PassedOn bool `json:"passed_on,omitempty"`
 	// Stdout and Stderr are set if the task was queued again after this attempt, and the cluster has recorded the attempt's
 	// output. They have no Data. Task.OfAttempt leads to the bytes.

@@ -3522,6 +3522,7 @@ type Command struct {
 	//	*Command_NoteKeyUse
 	//	*Command_AdoptSchedule
 	//	*Command_UpdateBatch
+	//	*Command_ReleaseItems
 	//	*Command_PinImage
 	//	*Command_SetPools
 	//	*Command_RotateSigningKey
@@ -4254,6 +4255,15 @@ func (x *Command) GetUpdateBatch() *UpdateBatch {
 	return nil
 }
 
+func (x *Command) GetReleaseItems() *ReleaseItems {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ReleaseItems); ok {
+			return x.ReleaseItems
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetPinImage() *PinImage {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_PinImage); ok {
@@ -4610,6 +4620,10 @@ type Command_UpdateBatch struct {
 	UpdateBatch *UpdateBatch `protobuf:"bytes,350,opt,name=update_batch,json=updateBatch,proto3,oneof"` // since log version 10
 }
 
+type Command_ReleaseItems struct {
+	ReleaseItems *ReleaseItems `protobuf:"bytes,351,opt,name=release_items,json=releaseItems,proto3,oneof"` // since log version 11
+}
+
 type Command_PinImage struct {
 	PinImage *PinImage `protobuf:"bytes,440,opt,name=pin_image,json=pinImage,proto3,oneof"` // since log version 11
 }
@@ -4779,6 +4793,8 @@ func (*Command_NoteKeyUse) isCommand_Kind() {}
 func (*Command_AdoptSchedule) isCommand_Kind() {}
 
 func (*Command_UpdateBatch) isCommand_Kind() {}
+
+func (*Command_ReleaseItems) isCommand_Kind() {}
 
 func (*Command_PinImage) isCommand_Kind() {}
 
@@ -7785,6 +7801,59 @@ func (x *UpdateBatch) GetPaused() bool {
 	return false
 }
 
+// ReleaseItems puts held items of a batch with a rate back into the queue. Since log version 11.
+type ReleaseItems struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	Items         []string               `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseItems) Reset() {
+	*x = ReleaseItems{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseItems) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseItems) ProtoMessage() {}
+
+func (x *ReleaseItems) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseItems.ProtoReflect.Descriptor instead.
+func (*ReleaseItems) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *ReleaseItems) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *ReleaseItems) GetItems() []string {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
 type ForgetBatches struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Batches       []string               `protobuf:"bytes,1,rep,name=batches,proto3" json:"batches,omitempty"`
@@ -7794,7 +7863,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7806,7 +7875,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7819,7 +7888,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -7842,7 +7911,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7854,7 +7923,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7867,7 +7936,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -7895,7 +7964,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7907,7 +7976,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7920,7 +7989,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Waited) GetTask() string {
@@ -7947,7 +8016,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7959,7 +8028,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7972,7 +8041,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Found) GetCluster() string {
@@ -7993,7 +8062,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8005,7 +8074,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8018,7 +8087,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -8038,7 +8107,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8050,7 +8119,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8063,7 +8132,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -8091,7 +8160,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8103,7 +8172,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8116,7 +8185,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -8139,7 +8208,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8151,7 +8220,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8164,7 +8233,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -8215,7 +8284,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8227,7 +8296,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8240,7 +8309,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -8276,7 +8345,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8288,7 +8357,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8301,7 +8370,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -8329,7 +8398,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8341,7 +8410,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8354,7 +8423,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -8380,7 +8449,7 @@ type SetPools struct {
 
 func (x *SetPools) Reset() {
 	*x = SetPools{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8461,7 @@ func (x *SetPools) String() string {
 func (*SetPools) ProtoMessage() {}
 
 func (x *SetPools) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8474,7 @@ func (x *SetPools) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPools.ProtoReflect.Descriptor instead.
 func (*SetPools) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetPools) GetPools() []*Pool {
@@ -8446,7 +8515,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8458,7 +8527,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8471,7 +8540,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Pool) GetName() string {
@@ -8640,7 +8709,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8652,7 +8721,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8665,7 +8734,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -8701,7 +8770,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8713,7 +8782,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8726,7 +8795,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Setting) GetValue() string {
@@ -8762,7 +8831,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8774,7 +8843,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8787,7 +8856,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -8824,7 +8893,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8836,7 +8905,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8849,7 +8918,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -8900,7 +8969,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8912,7 +8981,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8925,7 +8994,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -9009,7 +9078,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9021,7 +9090,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9034,7 +9103,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -9063,7 +9132,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9075,7 +9144,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9088,7 +9157,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -9123,7 +9192,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9135,7 +9204,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9148,7 +9217,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -9179,7 +9248,7 @@ type RotateKey struct {
 
 func (x *RotateKey) Reset() {
 	*x = RotateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9191,7 +9260,7 @@ func (x *RotateKey) String() string {
 func (*RotateKey) ProtoMessage() {}
 
 func (x *RotateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9204,7 +9273,7 @@ func (x *RotateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKey.ProtoReflect.Descriptor instead.
 func (*RotateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RotateKey) GetId() string {
@@ -9251,7 +9320,7 @@ type ExpireKeys struct {
 
 func (x *ExpireKeys) Reset() {
 	*x = ExpireKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9263,7 +9332,7 @@ func (x *ExpireKeys) String() string {
 func (*ExpireKeys) ProtoMessage() {}
 
 func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9276,7 +9345,7 @@ func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeys.ProtoReflect.Descriptor instead.
 func (*ExpireKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 // NoteKeyUse records that API keys were used on the day of the command.
@@ -9289,7 +9358,7 @@ type NoteKeyUse struct {
 
 func (x *NoteKeyUse) Reset() {
 	*x = NoteKeyUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9301,7 +9370,7 @@ func (x *NoteKeyUse) String() string {
 func (*NoteKeyUse) ProtoMessage() {}
 
 func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9314,7 +9383,7 @@ func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteKeyUse.ProtoReflect.Descriptor instead.
 func (*NoteKeyUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NoteKeyUse) GetIds() []string {
@@ -9335,7 +9404,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9347,7 +9416,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9360,7 +9429,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -9391,7 +9460,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9403,7 +9472,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9416,7 +9485,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -9458,7 +9527,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9470,7 +9539,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9483,7 +9552,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -9508,7 +9577,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9520,7 +9589,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9533,7 +9602,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -9576,7 +9645,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9588,7 +9657,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9601,7 +9670,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -9631,7 +9700,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9643,7 +9712,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9656,7 +9725,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -9691,7 +9760,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9703,7 +9772,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9716,7 +9785,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *GossipKey) GetId() string {
@@ -9749,7 +9818,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9761,7 +9830,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9774,7 +9843,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -9837,7 +9906,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9849,7 +9918,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9862,7 +9931,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -9913,7 +9982,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9925,7 +9994,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9938,7 +10007,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *APIKey) GetId() string {
@@ -10124,7 +10193,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10136,7 +10205,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10149,7 +10218,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *AccessRule) GetIssuer() string {
@@ -10208,7 +10277,7 @@ type PersonBlock struct {
 
 func (x *PersonBlock) Reset() {
 	*x = PersonBlock{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10220,7 +10289,7 @@ func (x *PersonBlock) String() string {
 func (*PersonBlock) ProtoMessage() {}
 
 func (x *PersonBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10233,7 +10302,7 @@ func (x *PersonBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersonBlock.ProtoReflect.Descriptor instead.
 func (*PersonBlock) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PersonBlock) GetPerson() string {
@@ -10295,7 +10364,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10307,7 +10376,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10320,7 +10389,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -10438,7 +10507,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10450,7 +10519,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10463,7 +10532,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Names) GetNames() []string {
@@ -10496,7 +10565,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10508,7 +10577,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10521,7 +10590,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -10620,7 +10689,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10632,7 +10701,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10645,7 +10714,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -10683,7 +10752,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10695,7 +10764,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10708,7 +10777,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -10786,7 +10855,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10798,7 +10867,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10811,7 +10880,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -11227,7 +11296,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11239,7 +11308,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11252,7 +11321,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -11295,7 +11364,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11307,7 +11376,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11320,7 +11389,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -11411,7 +11480,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11423,7 +11492,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11436,7 +11505,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -11505,7 +11574,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11517,7 +11586,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11530,7 +11599,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -11778,7 +11847,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11790,7 +11859,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11803,7 +11872,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -11865,7 +11934,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11877,7 +11946,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11890,7 +11959,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Schedule) GetInput() string {
@@ -11973,7 +12042,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11985,7 +12054,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11998,7 +12067,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -12077,7 +12146,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12089,7 +12158,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12102,7 +12171,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -12153,7 +12222,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12165,7 +12234,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12178,7 +12247,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -12233,7 +12302,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12245,7 +12314,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12258,7 +12327,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -12335,7 +12404,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12347,7 +12416,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12360,7 +12429,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -12397,7 +12466,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12409,7 +12478,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12422,7 +12491,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -12512,7 +12581,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12524,7 +12593,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12537,7 +12606,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -12566,7 +12635,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12578,7 +12647,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12591,7 +12660,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -12625,7 +12694,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12637,7 +12706,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12650,7 +12719,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -12670,7 +12739,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12682,7 +12751,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12695,7 +12764,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -12715,7 +12784,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12727,7 +12796,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12740,7 +12809,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -12769,7 +12838,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12781,7 +12850,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12794,7 +12863,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -12848,7 +12917,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12860,7 +12929,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12873,7 +12942,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Member) GetId() string {
@@ -13041,7 +13110,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13053,7 +13122,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13066,7 +13135,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -13192,7 +13261,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13204,7 +13273,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13217,7 +13286,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -13291,7 +13360,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13303,7 +13372,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13316,7 +13385,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -13400,7 +13469,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13412,7 +13481,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13425,7 +13494,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -13456,7 +13525,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13468,7 +13537,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13481,7 +13550,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -13529,7 +13598,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13541,7 +13610,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13554,7 +13623,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -13573,7 +13642,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13585,7 +13654,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13598,7 +13667,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -13652,7 +13721,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13664,7 +13733,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13677,7 +13746,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -13708,7 +13777,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13720,7 +13789,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13733,7 +13802,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -13983,7 +14052,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13995,7 +14064,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14008,7 +14077,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -14043,7 +14112,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14055,7 +14124,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14068,7 +14137,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Take) GetToken() *Token {
@@ -14138,7 +14207,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14150,7 +14219,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14163,7 +14232,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -14185,7 +14254,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14197,7 +14266,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14210,7 +14279,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -14249,7 +14318,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14261,7 +14330,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14274,7 +14343,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -14328,7 +14397,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14340,7 +14409,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14353,7 +14422,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -14369,7 +14438,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14381,7 +14450,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14394,7 +14463,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -14431,7 +14500,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14443,7 +14512,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14456,7 +14525,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -14510,7 +14579,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14522,7 +14591,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14535,7 +14604,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -14645,7 +14714,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14657,7 +14726,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14670,7 +14739,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -14688,7 +14757,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14700,7 +14769,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14713,7 +14782,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 type ImageProposal struct {
@@ -14726,7 +14795,7 @@ type ImageProposal struct {
 
 func (x *ImageProposal) Reset() {
 	*x = ImageProposal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14738,7 +14807,7 @@ func (x *ImageProposal) String() string {
 func (*ImageProposal) ProtoMessage() {}
 
 func (x *ImageProposal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14751,7 +14820,7 @@ func (x *ImageProposal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageProposal.ProtoReflect.Descriptor instead.
 func (*ImageProposal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ImageProposal) GetToken() *Token {
@@ -14780,7 +14849,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14792,7 +14861,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14805,7 +14874,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -14830,7 +14899,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14842,7 +14911,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14855,7 +14924,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -14871,7 +14940,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14883,7 +14952,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14896,7 +14965,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -14940,7 +15009,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14952,7 +15021,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14965,7 +15034,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -15007,7 +15076,7 @@ type IdentityFiles struct {
 
 func (x *IdentityFiles) Reset() {
 	*x = IdentityFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15019,7 +15088,7 @@ func (x *IdentityFiles) String() string {
 func (*IdentityFiles) ProtoMessage() {}
 
 func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15032,7 +15101,7 @@ func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityFiles.ProtoReflect.Descriptor instead.
 func (*IdentityFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *IdentityFiles) GetToken() *Token {
@@ -15063,7 +15132,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15075,7 +15144,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15088,7 +15157,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Identity) GetName() string {
@@ -15141,7 +15210,7 @@ type SigningKeys struct {
 
 func (x *SigningKeys) Reset() {
 	*x = SigningKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15153,7 +15222,7 @@ func (x *SigningKeys) String() string {
 func (*SigningKeys) ProtoMessage() {}
 
 func (x *SigningKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15166,7 +15235,7 @@ func (x *SigningKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKeys.ProtoReflect.Descriptor instead.
 func (*SigningKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SigningKeys) GetCurrent() string {
@@ -15222,7 +15291,7 @@ type RetiredKey struct {
 
 func (x *RetiredKey) Reset() {
 	*x = RetiredKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15234,7 +15303,7 @@ func (x *RetiredKey) String() string {
 func (*RetiredKey) ProtoMessage() {}
 
 func (x *RetiredKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15247,7 +15316,7 @@ func (x *RetiredKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetiredKey.ProtoReflect.Descriptor instead.
 func (*RetiredKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RetiredKey) GetSeed() string {
@@ -15276,7 +15345,7 @@ type RotateSigningKey struct {
 
 func (x *RotateSigningKey) Reset() {
 	*x = RotateSigningKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15288,7 +15357,7 @@ func (x *RotateSigningKey) String() string {
 func (*RotateSigningKey) ProtoMessage() {}
 
 func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15301,7 +15370,7 @@ func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSigningKey.ProtoReflect.Descriptor instead.
 func (*RotateSigningKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RotateSigningKey) GetBegin() string {
@@ -15338,7 +15407,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15350,7 +15419,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15363,7 +15432,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -15398,7 +15467,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15410,7 +15479,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15423,7 +15492,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Redirect) GetId() string {
@@ -15454,7 +15523,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15466,7 +15535,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15479,7 +15548,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -15517,7 +15586,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15529,7 +15598,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15542,7 +15611,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -15600,7 +15669,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15612,7 +15681,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15625,7 +15694,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -15675,7 +15744,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15687,7 +15756,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15700,7 +15769,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -15732,7 +15801,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15744,7 +15813,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15757,7 +15826,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 type FilesUnavailableAnswer struct {
@@ -15768,7 +15837,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15780,7 +15849,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15793,7 +15862,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -15808,7 +15877,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15820,7 +15889,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15833,7 +15902,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -15878,7 +15947,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15890,7 +15959,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15903,7 +15972,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -15989,7 +16058,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16001,7 +16070,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16014,7 +16083,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -16048,7 +16117,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16060,7 +16129,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16073,7 +16142,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -16102,7 +16171,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16114,7 +16183,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16127,7 +16196,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -16155,7 +16224,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16167,7 +16236,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16180,7 +16249,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -16199,7 +16268,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16211,7 +16280,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16224,7 +16293,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -16249,7 +16318,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16261,7 +16330,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16274,7 +16343,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -16336,7 +16405,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16348,7 +16417,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16361,7 +16430,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -16385,7 +16454,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16397,7 +16466,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16410,7 +16479,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -16467,7 +16536,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16479,7 +16548,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16492,7 +16561,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Refusal) GetCode() string {
@@ -16524,7 +16593,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16536,7 +16605,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16549,7 +16618,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 type ReadIndexAnswer struct {
@@ -16562,7 +16631,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16574,7 +16643,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16587,7 +16656,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -16614,7 +16683,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16626,7 +16695,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16639,7 +16708,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -16660,7 +16729,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16672,7 +16741,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16685,7 +16754,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -16719,7 +16788,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16731,7 +16800,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16744,7 +16813,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -16765,7 +16834,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16777,7 +16846,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16790,7 +16859,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -16827,7 +16896,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16839,7 +16908,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16852,7 +16921,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -16893,7 +16962,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16905,7 +16974,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16918,7 +16987,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -16982,7 +17051,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16994,7 +17063,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17007,7 +17076,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -17054,7 +17123,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17066,7 +17135,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17079,7 +17148,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -17120,7 +17189,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17132,7 +17201,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17145,7 +17214,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -17172,7 +17241,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17184,7 +17253,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17197,7 +17266,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 type UpgradeAnswer struct {
@@ -17210,7 +17279,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17222,7 +17291,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17235,7 +17304,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -17261,7 +17330,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17273,7 +17342,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17286,7 +17355,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 type GoAnswer struct {
@@ -17298,7 +17367,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17310,7 +17379,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17323,7 +17392,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -17344,7 +17413,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17356,7 +17425,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17369,7 +17438,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -17395,7 +17464,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17407,7 +17476,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17420,7 +17489,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -17445,7 +17514,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17457,7 +17526,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17470,7 +17539,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -17523,7 +17592,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17535,7 +17604,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17548,7 +17617,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -17560,7 +17629,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17572,7 +17641,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17585,7 +17654,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 type DownloadsAnswer struct {
@@ -17597,7 +17666,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17609,7 +17678,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17622,7 +17691,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -17644,7 +17713,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17656,7 +17725,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17669,7 +17738,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -17703,7 +17772,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17715,7 +17784,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17728,7 +17797,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -17747,7 +17816,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17759,7 +17828,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17772,7 +17841,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -17801,7 +17870,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17813,7 +17882,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17826,7 +17895,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -17904,7 +17973,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17916,7 +17985,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17929,7 +17998,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -17966,7 +18035,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17978,7 +18047,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17991,7 +18060,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -18033,7 +18102,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18045,7 +18114,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18058,7 +18127,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -18092,7 +18161,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18104,7 +18173,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18117,7 +18186,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -18137,7 +18206,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18149,7 +18218,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18162,7 +18231,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -18188,7 +18257,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18200,7 +18269,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18213,7 +18282,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -18230,7 +18299,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18242,7 +18311,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18255,7 +18324,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -18297,7 +18366,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18309,7 +18378,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18322,7 +18391,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -18345,7 +18414,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18357,7 +18426,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18370,7 +18439,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -18404,7 +18473,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18416,7 +18485,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18429,7 +18498,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -18447,7 +18516,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18459,7 +18528,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18472,7 +18541,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -18500,7 +18569,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18512,7 +18581,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18525,7 +18594,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *Blob) GetId() string {
@@ -18661,7 +18730,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18673,7 +18742,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18686,7 +18755,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *Backup) GetId() string {
@@ -18777,7 +18846,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18789,7 +18858,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18802,7 +18871,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -18841,7 +18910,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18853,7 +18922,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18866,7 +18935,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -18922,7 +18991,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18934,7 +19003,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18947,7 +19016,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -18980,7 +19049,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18992,7 +19061,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19005,7 +19074,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -19071,7 +19140,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19083,7 +19152,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19096,7 +19165,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -19156,7 +19225,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19168,7 +19237,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19181,7 +19250,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *Build) GetOwner() string {
@@ -19285,7 +19354,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19297,7 +19366,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19310,7 +19379,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -19340,7 +19409,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19352,7 +19421,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19365,7 +19434,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -19416,7 +19485,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19428,7 +19497,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19441,7 +19510,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -19492,7 +19561,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19504,7 +19573,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19517,7 +19586,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -19569,7 +19638,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19581,7 +19650,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19594,7 +19663,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -19644,7 +19713,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19656,7 +19725,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19669,7 +19738,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -19703,7 +19772,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19715,7 +19784,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19728,7 +19797,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -19748,7 +19817,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19760,7 +19829,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19773,7 +19842,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -19794,7 +19863,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19806,7 +19875,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19819,7 +19888,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -19859,7 +19928,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19871,7 +19940,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19884,7 +19953,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -19960,7 +20029,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19972,7 +20041,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19985,7 +20054,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -20012,7 +20081,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20024,7 +20093,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20037,7 +20106,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -20097,7 +20166,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20109,7 +20178,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20122,7 +20191,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *SavedBase) GetId() string {
@@ -20181,7 +20250,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20193,7 +20262,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20206,7 +20275,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -20254,7 +20323,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20266,7 +20335,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20279,7 +20348,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -20305,7 +20374,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20317,7 +20386,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20330,7 +20399,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -20356,7 +20425,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[259]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20368,7 +20437,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[259]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20381,7 +20450,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -20835,7 +20904,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xab#\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xe9#\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -20931,7 +21000,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fnote_key_use\x18\xcc\x02 \x01(\v2\x12.ecs.v1.NoteKeyUseH\x00R\n" +
 	"noteKeyUse\x12?\n" +
 	"\x0eadopt_schedule\x18\xcd\x02 \x01(\v2\x15.ecs.v1.AdoptScheduleH\x00R\radoptSchedule\x129\n" +
-	"\fupdate_batch\x18\xde\x02 \x01(\v2\x13.ecs.v1.UpdateBatchH\x00R\vupdateBatch\x120\n" +
+	"\fupdate_batch\x18\xde\x02 \x01(\v2\x13.ecs.v1.UpdateBatchH\x00R\vupdateBatch\x12<\n" +
+	"\rrelease_items\x18\xdf\x02 \x01(\v2\x14.ecs.v1.ReleaseItemsH\x00R\freleaseItems\x120\n" +
 	"\tpin_image\x18\xb8\x03 \x01(\v2\x10.ecs.v1.PinImageH\x00R\bpinImage\x120\n" +
 	"\tset_pools\x18\xe8\x02 \x01(\v2\x10.ecs.v1.SetPoolsH\x00R\bsetPools\x12I\n" +
 	"\x12rotate_signing_key\x18\xfc\x02 \x01(\v2\x18.ecs.v1.RotateSigningKeyH\x00R\x10rotateSigningKey\x129\n" +
@@ -21194,7 +21264,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04rate\x18\x03 \x01(\x01H\x00R\x04rate\x88\x01\x01\x12\x1b\n" +
 	"\x06paused\x18\x04 \x01(\bH\x01R\x06paused\x88\x01\x01B\a\n" +
 	"\x05_rateB\t\n" +
-	"\a_paused\")\n" +
+	"\a_paused\":\n" +
+	"\fReleaseItems\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x14\n" +
+	"\x05items\x18\x02 \x03(\tR\x05items\")\n" +
 	"\rForgetBatches\x12\x18\n" +
 	"\abatches\x18\x01 \x03(\tR\abatches\"F\n" +
 	"\x06Resume\x12\x14\n" +
@@ -22261,7 +22334,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 260)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 261)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -22335,194 +22408,195 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*StartedItem)(nil),            // 69: ecs.v1.StartedItem
 	(*StopBatch)(nil),              // 70: ecs.v1.StopBatch
 	(*UpdateBatch)(nil),            // 71: ecs.v1.UpdateBatch
-	(*ForgetBatches)(nil),          // 72: ecs.v1.ForgetBatches
-	(*Resume)(nil),                 // 73: ecs.v1.Resume
-	(*Waited)(nil),                 // 74: ecs.v1.Waited
-	(*Found)(nil),                  // 75: ecs.v1.Found
-	(*ForgetNodes)(nil),            // 76: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),               // 77: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),            // 78: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),            // 79: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),       // 80: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),        // 81: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),              // 82: ecs.v1.NoteStore
-	(*SetPools)(nil),               // 83: ecs.v1.SetPools
-	(*Pool)(nil),                   // 84: ecs.v1.Pool
-	(*ChangeSettings)(nil),         // 85: ecs.v1.ChangeSettings
-	(*Setting)(nil),                // 86: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),      // 87: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),          // 88: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),             // 89: ecs.v1.DailyUsage
-	(*PutKey)(nil),                 // 90: ecs.v1.PutKey
-	(*RevokeKey)(nil),              // 91: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),              // 92: ecs.v1.UpdateKey
-	(*RotateKey)(nil),              // 93: ecs.v1.RotateKey
-	(*ExpireKeys)(nil),             // 94: ecs.v1.ExpireKeys
-	(*NoteKeyUse)(nil),             // 95: ecs.v1.NoteKeyUse
-	(*PutToken)(nil),               // 96: ecs.v1.PutToken
-	(*SpendToken)(nil),             // 97: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),      // 98: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),        // 99: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),       // 100: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),       // 101: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),              // 102: ecs.v1.GossipKey
-	(*GossipKeys)(nil),             // 103: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),           // 104: ecs.v1.GossipHolder
-	(*APIKey)(nil),                 // 105: ecs.v1.APIKey
-	(*AccessRule)(nil),             // 106: ecs.v1.AccessRule
-	(*PersonBlock)(nil),            // 107: ecs.v1.PersonBlock
-	(*Ceilings)(nil),               // 108: ecs.v1.Ceilings
-	(*Names)(nil),                  // 109: ecs.v1.Names
-	(*JoinToken)(nil),              // 110: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 111: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 112: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 113: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 114: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 115: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 116: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 117: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 118: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 119: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 120: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 121: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 122: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 123: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 124: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 125: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 126: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 127: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 128: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 129: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 130: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 131: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 132: ecs.v1.Member
-	(*AgentMessage)(nil),           // 133: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 134: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 135: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 136: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 137: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 138: ecs.v1.HandOn
-	(*Taken)(nil),                  // 139: ecs.v1.Taken
-	(*Goodbye)(nil),                // 140: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 141: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 142: ecs.v1.Grant
-	(*Take)(nil),                   // 143: ecs.v1.Take
-	(*CallOff)(nil),                // 144: ecs.v1.CallOff
-	(*Held)(nil),                   // 145: ecs.v1.Held
-	(*HandedOn)(nil),               // 146: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 147: ecs.v1.Leave
-	(*Welcome)(nil),                // 148: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 149: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 150: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 151: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 152: ecs.v1.TurnAnswer
-	(*ImageProposal)(nil),          // 153: ecs.v1.ImageProposal
-	(*MoveRequest)(nil),            // 154: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 155: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 156: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 157: ecs.v1.HostList
-	(*IdentityFiles)(nil),          // 158: ecs.v1.IdentityFiles
-	(*Identity)(nil),               // 159: ecs.v1.Identity
-	(*SigningKeys)(nil),            // 160: ecs.v1.SigningKeys
-	(*RetiredKey)(nil),             // 161: ecs.v1.RetiredKey
-	(*RotateSigningKey)(nil),       // 162: ecs.v1.RotateSigningKey
-	(*StatusAnswer)(nil),           // 163: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 164: ecs.v1.Redirect
-	(*Refused)(nil),                // 165: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 166: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 167: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 168: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 169: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 170: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 171: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 172: ecs.v1.AttachInput
-	(*InputData)(nil),              // 173: ecs.v1.InputData
-	(*WindowSize)(nil),             // 174: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 175: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 176: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 177: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 178: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 179: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 180: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 181: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 182: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 183: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 184: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 185: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 186: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 187: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 188: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 189: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 190: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 191: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 192: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 193: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 194: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 195: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 196: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 197: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 198: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 199: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 200: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 201: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 202: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 203: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 204: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 205: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 206: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 207: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 208: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 209: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 210: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 211: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 212: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 213: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 214: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 215: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 216: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 217: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 218: ecs.v1.Blob
-	(*Backup)(nil),                 // 219: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 220: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 221: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 222: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 223: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 224: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 225: ecs.v1.Build
-	(*BuildLine)(nil),              // 226: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 227: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 228: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 229: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 230: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 231: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 232: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 233: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 234: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 235: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 236: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 237: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 238: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 239: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 240: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 241: ecs.v1.NetworkAnswer
-	nil,                            // 242: ecs.v1.Spec.LabelsEntry
-	nil,                            // 243: ecs.v1.Headers.ByHostEntry
-	nil,                            // 244: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 245: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 246: ecs.v1.Node.AttributesEntry
-	nil,                            // 247: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 248: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 249: ecs.v1.Pool.AttributesEntry
-	nil,                            // 250: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 251: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 252: ecs.v1.AccessRule.ClaimsEntry
-	nil,                            // 253: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 254: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 255: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 256: ecs.v1.TriesAnswer.TriesEntry
-	nil,                            // 257: ecs.v1.Assignment.IdentityFilesEntry
-	nil,                            // 258: ecs.v1.IdentityFiles.FilesEntry
-	(*ImageManifest_Layer)(nil),    // 259: ecs.v1.ImageManifest.Layer
+	(*ReleaseItems)(nil),           // 72: ecs.v1.ReleaseItems
+	(*ForgetBatches)(nil),          // 73: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 74: ecs.v1.Resume
+	(*Waited)(nil),                 // 75: ecs.v1.Waited
+	(*Found)(nil),                  // 76: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 77: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 78: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 79: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 80: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 81: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 82: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 83: ecs.v1.NoteStore
+	(*SetPools)(nil),               // 84: ecs.v1.SetPools
+	(*Pool)(nil),                   // 85: ecs.v1.Pool
+	(*ChangeSettings)(nil),         // 86: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 87: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 88: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 89: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 90: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 91: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 92: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 93: ecs.v1.UpdateKey
+	(*RotateKey)(nil),              // 94: ecs.v1.RotateKey
+	(*ExpireKeys)(nil),             // 95: ecs.v1.ExpireKeys
+	(*NoteKeyUse)(nil),             // 96: ecs.v1.NoteKeyUse
+	(*PutToken)(nil),               // 97: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 98: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 99: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 100: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 101: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 102: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 103: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 104: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 105: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 106: ecs.v1.APIKey
+	(*AccessRule)(nil),             // 107: ecs.v1.AccessRule
+	(*PersonBlock)(nil),            // 108: ecs.v1.PersonBlock
+	(*Ceilings)(nil),               // 109: ecs.v1.Ceilings
+	(*Names)(nil),                  // 110: ecs.v1.Names
+	(*JoinToken)(nil),              // 111: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 112: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 113: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 114: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 115: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 116: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 117: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 118: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 119: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 120: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 121: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 122: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 123: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 124: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 125: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 126: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 127: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 128: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 129: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 130: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 131: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 132: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 133: ecs.v1.Member
+	(*AgentMessage)(nil),           // 134: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 135: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 136: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 137: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 138: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 139: ecs.v1.HandOn
+	(*Taken)(nil),                  // 140: ecs.v1.Taken
+	(*Goodbye)(nil),                // 141: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 142: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 143: ecs.v1.Grant
+	(*Take)(nil),                   // 144: ecs.v1.Take
+	(*CallOff)(nil),                // 145: ecs.v1.CallOff
+	(*Held)(nil),                   // 146: ecs.v1.Held
+	(*HandedOn)(nil),               // 147: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 148: ecs.v1.Leave
+	(*Welcome)(nil),                // 149: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 150: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 151: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 152: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 153: ecs.v1.TurnAnswer
+	(*ImageProposal)(nil),          // 154: ecs.v1.ImageProposal
+	(*MoveRequest)(nil),            // 155: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 156: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 157: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 158: ecs.v1.HostList
+	(*IdentityFiles)(nil),          // 159: ecs.v1.IdentityFiles
+	(*Identity)(nil),               // 160: ecs.v1.Identity
+	(*SigningKeys)(nil),            // 161: ecs.v1.SigningKeys
+	(*RetiredKey)(nil),             // 162: ecs.v1.RetiredKey
+	(*RotateSigningKey)(nil),       // 163: ecs.v1.RotateSigningKey
+	(*StatusAnswer)(nil),           // 164: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 165: ecs.v1.Redirect
+	(*Refused)(nil),                // 166: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 167: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 168: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 169: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 170: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 171: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 172: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 173: ecs.v1.AttachInput
+	(*InputData)(nil),              // 174: ecs.v1.InputData
+	(*WindowSize)(nil),             // 175: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 176: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 177: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 178: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 179: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 180: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 181: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 182: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 183: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 184: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 185: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 186: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 187: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 188: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 189: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 190: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 191: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 192: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 193: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 194: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 195: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 196: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 197: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 198: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 199: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 200: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 201: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 202: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 203: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 204: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 205: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 206: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 207: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 208: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 209: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 210: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 211: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 212: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 213: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 214: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 215: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 216: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 217: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 218: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 219: ecs.v1.Blob
+	(*Backup)(nil),                 // 220: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 221: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 222: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 223: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 224: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 225: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 226: ecs.v1.Build
+	(*BuildLine)(nil),              // 227: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 228: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 229: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 230: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 231: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 232: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 233: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 234: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 235: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 236: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 237: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 238: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 239: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 240: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 241: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 242: ecs.v1.NetworkAnswer
+	nil,                            // 243: ecs.v1.Spec.LabelsEntry
+	nil,                            // 244: ecs.v1.Headers.ByHostEntry
+	nil,                            // 245: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 246: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 247: ecs.v1.Node.AttributesEntry
+	nil,                            // 248: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 249: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 250: ecs.v1.Pool.AttributesEntry
+	nil,                            // 251: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 252: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 253: ecs.v1.AccessRule.ClaimsEntry
+	nil,                            // 254: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 255: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 256: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 257: ecs.v1.TriesAnswer.TriesEntry
+	nil,                            // 258: ecs.v1.Assignment.IdentityFilesEntry
+	nil,                            // 259: ecs.v1.IdentityFiles.FilesEntry
+	(*ImageManifest_Layer)(nil),    // 260: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -22533,18 +22607,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	242, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	243, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	15,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	14,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	174, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	175, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	13,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	6,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	7,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	159, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
+	160, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
 	5,   // 16: ecs.v1.Spec.datasets:type_name -> ecs.v1.DatasetMount
-	243, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	244, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	245, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	244, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	245, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	246, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	10,  // 20: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	18,  // 21: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
 	24,  // 22: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
@@ -22555,7 +22629,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	21,  // 27: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	20,  // 28: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	23,  // 29: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	246, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	247, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	27,  // 31: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	29,  // 32: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	31,  // 33: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -22570,39 +22644,39 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	53,  // 42: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
 	54,  // 43: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
 	55,  // 44: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	73,  // 45: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	75,  // 46: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	76,  // 47: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	90,  // 48: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	91,  // 49: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	96,  // 50: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	97,  // 51: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	98,  // 52: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	78,  // 53: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	99,  // 54: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	100, // 55: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	101, // 56: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	128, // 57: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	74,  // 45: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	76,  // 46: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	77,  // 47: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	91,  // 48: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	92,  // 49: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	97,  // 50: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	98,  // 51: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	99,  // 52: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	79,  // 53: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	100, // 54: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	101, // 55: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	102, // 56: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	129, // 57: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	30,  // 58: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	92,  // 59: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	93,  // 59: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
 	67,  // 60: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
 	68,  // 61: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
 	70,  // 62: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	72,  // 63: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	73,  // 63: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
 	41,  // 64: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	80,  // 65: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	81,  // 66: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	82,  // 67: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	85,  // 68: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	87,  // 69: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	81,  // 65: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	82,  // 66: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	83,  // 67: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	86,  // 68: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	88,  // 69: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
 	61,  // 70: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
 	62,  // 71: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	218, // 72: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	218, // 73: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	222, // 74: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	223, // 75: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	223, // 76: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	230, // 77: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	219, // 72: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	219, // 73: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	223, // 74: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	224, // 75: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	224, // 76: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	231, // 77: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	43,  // 78: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	44,  // 79: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	45,  // 80: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
@@ -22611,234 +22685,235 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	49,  // 83: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	39,  // 84: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	40,  // 85: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	225, // 86: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	227, // 87: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	228, // 88: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	229, // 89: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	226, // 86: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	228, // 87: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	229, // 88: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	230, // 89: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	42,  // 90: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	219, // 91: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	219, // 92: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	220, // 93: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	220, // 91: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	220, // 92: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	221, // 93: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	11,  // 94: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	121, // 95: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	123, // 96: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	122, // 95: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	124, // 96: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
 	47,  // 97: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
 	48,  // 98: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	93,  // 99: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	94,  // 100: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	95,  // 101: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	122, // 102: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	94,  // 99: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	95,  // 100: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	96,  // 101: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	123, // 102: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
 	71,  // 103: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
-	58,  // 104: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
-	83,  // 105: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
-	162, // 106: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
-	105, // 107: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
-	107, // 108: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
-	0,   // 109: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	26,  // 110: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	33,  // 111: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	35,  // 112: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	33,  // 113: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	33,  // 114: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	19,  // 115: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	25,  // 116: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	33,  // 117: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	33,  // 118: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	7,   // 119: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	33,  // 120: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	33,  // 121: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	33,  // 122: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	33,  // 123: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	26,  // 124: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 125: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	16,  // 126: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 127: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	118, // 128: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	57,  // 129: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
-	57,  // 130: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
-	59,  // 131: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	59,  // 132: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	59,  // 133: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	65,  // 134: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	247, // 135: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	56,  // 136: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	63,  // 137: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	69,  // 138: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	74,  // 139: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	77,  // 140: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	79,  // 141: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	248, // 142: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	12,  // 143: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	84,  // 144: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
-	249, // 145: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
-	250, // 146: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	88,  // 147: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	251, // 148: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	105, // 149: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	105, // 150: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	110, // 151: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	112, // 152: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	102, // 153: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	102, // 154: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	102, // 155: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	108, // 156: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	106, // 157: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
-	252, // 158: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
-	109, // 159: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	109, // 160: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	109, // 161: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	109, // 162: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	109, // 163: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
-	111, // 164: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	117, // 165: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	26,  // 166: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 167: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	55,  // 168: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	105, // 169: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	110, // 170: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	112, // 171: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	125, // 172: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	103, // 173: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	104, // 174: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	56,  // 175: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	63,  // 176: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	66,  // 177: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	89,  // 178: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	60,  // 179: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	59,  // 180: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	218, // 181: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	223, // 182: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	230, // 183: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	225, // 184: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	219, // 185: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	221, // 186: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	10,  // 187: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	119, // 188: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	114, // 189: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	107, // 190: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
-	115, // 191: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	116, // 192: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	82,  // 193: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	253, // 194: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	254, // 195: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	255, // 196: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	84,  // 197: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
-	160, // 198: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
-	120, // 199: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	127, // 200: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	120, // 201: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 202: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	126, // 203: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	127, // 204: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	120, // 205: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	126, // 206: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	256, // 207: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	181, // 208: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	134, // 209: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	135, // 210: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	137, // 211: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	140, // 212: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	138, // 213: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	139, // 214: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	26,  // 215: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	33,  // 216: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	33,  // 217: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	157, // 218: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	136, // 219: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	33,  // 220: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	19,  // 221: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	25,  // 222: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	33,  // 223: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	148, // 224: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	149, // 225: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	150, // 226: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	156, // 227: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	163, // 228: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	164, // 229: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	165, // 230: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	147, // 231: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	142, // 232: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	143, // 233: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	146, // 234: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	144, // 235: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	157, // 236: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	158, // 237: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
-	33,  // 238: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	33,  // 239: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	145, // 240: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	145, // 241: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	145, // 242: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	33,  // 243: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	33,  // 244: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	55,  // 245: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	33,  // 246: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 247: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	16,  // 248: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	8,   // 249: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	57,  // 250: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
-	257, // 251: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
-	33,  // 252: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	33,  // 253: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
-	57,  // 254: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
-	33,  // 255: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	33,  // 256: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	33,  // 257: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	8,   // 258: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	33,  // 259: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
-	258, // 260: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
-	161, // 261: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
-	33,  // 262: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	33,  // 263: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	33,  // 264: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	33,  // 265: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	33,  // 266: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	173, // 267: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	174, // 268: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	29,  // 269: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	178, // 270: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 271: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	26,  // 272: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	181, // 273: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	29,  // 274: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 275: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	26,  // 276: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	181, // 277: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	181, // 278: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	181, // 279: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	188, // 280: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	181, // 281: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	181, // 282: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	181, // 283: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	181, // 284: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	181, // 285: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	203, // 286: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	33,  // 287: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	33,  // 288: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	206, // 289: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	33,  // 290: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	207, // 291: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	181, // 292: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 293: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	181, // 294: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	33,  // 295: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	224, // 296: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	224, // 297: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	226, // 298: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	226, // 299: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	259, // 300: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	33,  // 301: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	238, // 302: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	33,  // 303: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	20,  // 304: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	9,   // 305: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	86,  // 306: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	88,  // 307: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	131, // 308: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	309, // [309:309] is the sub-list for method output_type
-	309, // [309:309] is the sub-list for method input_type
-	309, // [309:309] is the sub-list for extension type_name
-	309, // [309:309] is the sub-list for extension extendee
-	0,   // [0:309] is the sub-list for field type_name
+	72,  // 104: ecs.v1.Command.release_items:type_name -> ecs.v1.ReleaseItems
+	58,  // 105: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
+	84,  // 106: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
+	163, // 107: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
+	106, // 108: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
+	108, // 109: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
+	0,   // 110: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	26,  // 111: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	33,  // 112: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	35,  // 113: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	33,  // 114: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	33,  // 115: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	19,  // 116: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	25,  // 117: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	33,  // 118: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	33,  // 119: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	7,   // 120: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	33,  // 121: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	33,  // 122: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	33,  // 123: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	33,  // 124: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	26,  // 125: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 126: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	16,  // 127: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 128: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	119, // 129: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	57,  // 130: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
+	57,  // 131: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
+	59,  // 132: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	59,  // 133: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	59,  // 134: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	65,  // 135: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	248, // 136: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	56,  // 137: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	63,  // 138: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	69,  // 139: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	75,  // 140: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	78,  // 141: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	80,  // 142: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	249, // 143: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	12,  // 144: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	85,  // 145: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
+	250, // 146: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
+	251, // 147: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	89,  // 148: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	252, // 149: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	106, // 150: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	106, // 151: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	111, // 152: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	113, // 153: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	103, // 154: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	103, // 155: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	103, // 156: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	109, // 157: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	107, // 158: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
+	253, // 159: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
+	110, // 160: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	110, // 161: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	110, // 162: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	110, // 163: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	110, // 164: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
+	112, // 165: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	118, // 166: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	26,  // 167: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 168: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	55,  // 169: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	106, // 170: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	111, // 171: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	113, // 172: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	126, // 173: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	104, // 174: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	105, // 175: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	56,  // 176: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	63,  // 177: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	66,  // 178: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	90,  // 179: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	60,  // 180: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	59,  // 181: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	219, // 182: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	224, // 183: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	231, // 184: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	226, // 185: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	220, // 186: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	222, // 187: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	10,  // 188: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	120, // 189: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	115, // 190: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	108, // 191: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
+	116, // 192: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	117, // 193: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	83,  // 194: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	254, // 195: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	255, // 196: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	256, // 197: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	85,  // 198: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
+	161, // 199: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
+	121, // 200: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	128, // 201: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	121, // 202: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 203: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	127, // 204: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	128, // 205: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	121, // 206: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	127, // 207: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	257, // 208: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	182, // 209: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	135, // 210: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	136, // 211: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	138, // 212: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	141, // 213: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	139, // 214: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	140, // 215: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	26,  // 216: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	33,  // 217: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	33,  // 218: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	158, // 219: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	137, // 220: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	33,  // 221: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	19,  // 222: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	25,  // 223: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	33,  // 224: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	149, // 225: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	150, // 226: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	151, // 227: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	157, // 228: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	164, // 229: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	165, // 230: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	166, // 231: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	148, // 232: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	143, // 233: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	144, // 234: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	147, // 235: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	145, // 236: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	158, // 237: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	159, // 238: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
+	33,  // 239: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	33,  // 240: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	146, // 241: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	146, // 242: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	146, // 243: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	33,  // 244: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	33,  // 245: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	55,  // 246: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	33,  // 247: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 248: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	16,  // 249: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	8,   // 250: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	57,  // 251: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
+	258, // 252: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
+	33,  // 253: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	33,  // 254: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
+	57,  // 255: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
+	33,  // 256: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	33,  // 257: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	33,  // 258: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	8,   // 259: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	33,  // 260: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
+	259, // 261: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
+	162, // 262: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
+	33,  // 263: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	33,  // 264: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	33,  // 265: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	33,  // 266: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	33,  // 267: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	174, // 268: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	175, // 269: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	29,  // 270: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	179, // 271: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 272: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	26,  // 273: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	182, // 274: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	29,  // 275: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 276: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	26,  // 277: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	182, // 278: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 279: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 280: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	189, // 281: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	182, // 282: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 283: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 284: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 285: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	182, // 286: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	204, // 287: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	33,  // 288: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	33,  // 289: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	207, // 290: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	33,  // 291: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	208, // 292: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	182, // 293: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	113, // 294: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	182, // 295: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	33,  // 296: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	225, // 297: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	225, // 298: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	227, // 299: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	227, // 300: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	260, // 301: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	33,  // 302: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	239, // 303: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	33,  // 304: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	20,  // 305: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	9,   // 306: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	87,  // 307: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	89,  // 308: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	132, // 309: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	310, // [310:310] is the sub-list for method output_type
+	310, // [310:310] is the sub-list for method input_type
+	310, // [310:310] is the sub-list for extension type_name
+	310, // [310:310] is the sub-list for extension extendee
+	0,   // [0:310] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -22923,6 +22998,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_NoteKeyUse)(nil),
 		(*Command_AdoptSchedule)(nil),
 		(*Command_UpdateBatch)(nil),
+		(*Command_ReleaseItems)(nil),
 		(*Command_PinImage)(nil),
 		(*Command_SetPools)(nil),
 		(*Command_RotateSigningKey)(nil),
@@ -22930,8 +23006,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_SetBlock)(nil),
 	}
 	file_ecs_v1_ecs_proto_msgTypes[71].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[108].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[113].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[109].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[114].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -22959,8 +23035,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_PersonBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[125].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[133].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[126].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[134].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -22968,8 +23044,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[134].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[141].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[135].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[142].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -22985,8 +23061,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_Hosts)(nil),
 		(*ControlMessage_Identity)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[165].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[172].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[166].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[173].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -22997,7 +23073,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   260,
+			NumMessages:   261,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
