@@ -58,6 +58,8 @@ type AccessRule struct {
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 	// Replaced is the key of the rule that the request has revoked. It is only in the answer of SetAccessRule.
 	Replaced string `json:"replaced,omitempty"`
+	// Withheld is the work that this revocation has stopped.
+	Withheld WithheldWork `json:"withheld,omitzero"`
 }
 
 // Access says who may log in, and what those who did have left in the cluster.
@@ -84,6 +86,8 @@ type PersonBlock struct {
 	Person    string    `json:"person"`
 	BlockedAt time.Time `json:"blocked_at"`
 	BlockedBy string    `json:"blocked_by"` // a key
+	// Withheld is the work that the block has stopped. It is only in the answer of BlockPerson without Stop.
+	Withheld WithheldWork `json:"withheld,omitzero"`
 }
 
 // BlockRequest blocks a person.
@@ -133,8 +137,8 @@ func (c *Client) Access(ctx context.Context) (*Access, error) {
 }
 
 // SetAccessRule creates or replaces an access rule. Any change other than of Life revokes the old rule, which ends the
-// credentials and stops the schedules of all who have logged in under it. If there are such schedules, the change is
-// refused unless replace is true. To remove a rule, pass its Key to RevokeKey.
+// credentials and stops the schedules of all who have logged in under it. See also WithheldWork. If the change
+// stops any work, it is refused unless replace is true. To remove a rule, pass its Key to RevokeKey.
 func (c *Client) SetAccessRule(ctx context.Context, name string, terms AccessTerms, replace bool) (*AccessRule, error) {
 	put := call{method: http.MethodPut, path: "/v2/access/rules/" + url.PathEscape(name), from: terms}
 	if replace {

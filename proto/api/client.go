@@ -220,8 +220,8 @@ func (e *Uncertain) Unwrap() error { return e.Err }
 // connection was made or the service answered that it refused.
 func uncertain(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
-		return p.Status >= http.StatusInternalServerError && p.Code != CodeNoLeader && p.Code != CodeBusy &&
-			p.Code != CodeNoAuthority && p.Code != CodeNotYet
+		wasRefused := p.Code == CodeNoLeader || p.Code == CodeBusy || p.Code == CodeNoAuthority || p.Code == CodeNotYet
+		return p.Renew || p.Status >= http.StatusInternalServerError && !wasRefused
 	}
 	return !dialFailed(err) && !errors.As(err, new(*tls.CertificateVerificationError))
 }
@@ -265,6 +265,9 @@ func (c *Client) repeat(ctx context.Context, timeout time.Duration, try func(end
 		pause, err := c.round(ctx, try)
 		if err == nil || pause < 0 {
 			return err
+		}
+		if p, ok := errors.AsType[*Problem](err); ok && p.Renew { // The service was serving the request until now.
+			deadline = time.Now().Add(timeout)
 		}
 		pause = max(pause, backoff(round))
 		if time.Now().Add(pause).After(deadline) {

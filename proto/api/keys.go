@@ -107,6 +107,8 @@ type StoppedWork struct {
 type KeyDependents struct {
 	Work      StoppedWork `json:"work"`                // what the key has submitted, and has not ended
 	Schedules []string    `json:"schedules,omitempty"` // that run with the key
+	// Withheld is the part of the work that a revocation stops in any case.
+	Withheld WithheldWork `json:"withheld,omitzero"`
 	// Keys are those that the key has created or rotated, directly or through other keys, and that are not revoked.
 	// The key's holder may know their secrets.
 	Keys       []DependentKey `json:"keys,omitempty"`
@@ -115,6 +117,21 @@ type KeyDependents struct {
 	JoinTokens int            `json:"join_tokens,omitempty"` // open ones, which end with the key
 	// Unreachable is nil if the key owns nothing, or if another valid key of its team can run tasks.
 	Unreachable *Unreachable `json:"unreachable,omitempty"`
+}
+
+// WithheldWork lists the unfinished work that uses stored secrets, identity tokens or stored registry credentials.
+// The work of a revoked key gets none of these any more. Its running attempts lose their tokens and added headers, and
+// no other attempt starts.
+type WithheldWork struct {
+	Batches   []string `json:"batches,omitempty"`   // ids; a team-mate continues each with RetryBatch
+	Sandboxes []string `json:"sandboxes,omitempty"` // ids; a team-mate continues each in a fork
+	Tasks     []string `json:"tasks,omitempty"`     // the ids of other tasks, which a team-mate has to submit again
+	Prewarms  []string `json:"prewarms,omitempty"`  // the images of prewarm requests, which a team-mate has to repeat
+}
+
+// Count returns the number of entries in all lists.
+func (w WithheldWork) Count() int {
+	return len(w.Batches) + len(w.Sandboxes) + len(w.Tasks) + len(w.Prewarms)
 }
 
 // DependentKey names a key in KeyDependents. The fields are those of Key.

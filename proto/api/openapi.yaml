@@ -1150,7 +1150,8 @@ paths:
         Returns a link to the HTTP server at a port of the container's loopback address. The task needs no network, and
         the server need not run yet. The link works in browsers and in programs, for anybody who has it, until the link
         expires. The link also stops working if the task's links are revoked, or if the API key that created the link is
-        revoked. WebSockets and streamed responses work too.
+        revoked. A link that is made with the credential of a login expires with it at the latest. WebSockets and streamed
+        responses work too.
       parameters:
         - $ref: '#/components/parameters/cid'
       requestBody:
@@ -2983,9 +2984,10 @@ paths:
       operationId: revokeKey
       summary: Revoke an API key
       description: |
-        The key becomes invalid at once and permanently. Requires the role `admin`. The key's tasks continue unless
-        `stop` is set. You can also use `stop` on a key that was revoked earlier. If the key is the only admin key, the
-        response is 409 `last_admin_key`.
+        The key becomes invalid at once and permanently. Requires the role `admin`. The key's work gets no more stored
+        secrets, identity tokens or stored registry credentials, and `dependents.withheld` lists what that stops. Its
+        other work continues unless `stop` is set. You can also use `stop` on a key that was revoked earlier. If the key
+        is the only admin key, the response is 409 `last_admin_key`.
       parameters:
         - {name: stop, in: query, description: 'Also kills the tasks and batches that this key has submitted, and drops their webhooks.', schema: {type: boolean}}
       responses:
@@ -3064,8 +3066,8 @@ paths:
       operationId: logIn
       summary: Trade an ID token for a short-lived credential
       description: |
-        The request needs no API key. The credential works like a key and its secret until `expires_at`. Requests that
-        are open at that time continue.
+        The request needs no API key. The credential works like a key and its secret until `expires_at`. Its open
+        requests, its links to ports and its tokens for E2B's sandboxes end then too.
       requestBody:
         required: true
         description: The body may have at most 40 KiB.
@@ -3110,9 +3112,10 @@ paths:
       summary: Create or replace an access rule
       description: |
         A change of anything but `life` revokes the old rule, which ends the credentials and stops the schedules of all
-        who used it. To remove a rule, revoke its `key`. Requires the role `admin`.
+        who used it. Their work gets no more stored secrets, identity tokens or stored registry credentials. To remove a
+        rule, revoke its `key`. Requires the role `admin`.
       parameters:
-        - {name: replace, in: query, description: 'Confirms a change that stops schedules, which is otherwise refused with 400.', schema: {type: boolean}}
+        - {name: replace, in: query, description: 'Confirms a change that stops schedules or other work, which is otherwise refused with 400.', schema: {type: boolean}}
       requestBody:
         required: true
         content:
@@ -3142,7 +3145,8 @@ paths:
       operationId: blockPerson
       summary: Block a person
       description: |
-        Ends the person's credentials, stops their schedules, and refuses their logins. Requires the role `admin`.
+        Ends the person's credentials, stops their schedules, and refuses their logins. Their work gets no more stored
+        secrets, identity tokens or stored registry credentials. Requires the role `admin`.
       requestBody:
         required: true
         content:
@@ -5848,6 +5852,7 @@ components:
         life: {type: string, description: 'How long a credential lasts, from `1m` to `24h`. The default is `1h`.'}
         expires_at: {type: string, format: date-time, description: 'When the rule''s key expires'}
         replaced: {type: string, description: 'The key of the rule that this request has revoked'}
+        withheld: {$ref: '#/components/schemas/WithheldWork', description: 'The work that this revocation has stopped'}
     Access:
       type: object
       additionalProperties: false
@@ -5884,6 +5889,7 @@ components:
         person: {type: string, description: 'The name of the person'}
         blocked_at: {type: string, format: date-time, description: 'When the person was blocked'}
         blocked_by: {type: string, description: 'The key that did it'}
+        withheld: {$ref: '#/components/schemas/WithheldWork', description: 'The work that the block has stopped. Only the response to a block without `stop` has this field.'}
     KeyRotation:
       type: object
       additionalProperties: false
@@ -5896,6 +5902,7 @@ components:
       properties:
         work: {$ref: '#/components/schemas/KeyWork', description: The unfinished work that the key has submitted}
         schedules: {type: array, items: {type: string}, description: The names of the schedules that run with the key}
+        withheld: {$ref: '#/components/schemas/WithheldWork', description: 'The part of the work that a revocation stops even without `stop`'}
         keys:
           type: array
           description: 'The keys that this key has created or was the last to rotate, directly or through other keys. Revoked keys are left out.'
@@ -5920,6 +5927,18 @@ components:
             images: {type: array, items: {type: string}, description: The names of stored images}
             sandboxes: {type: array, items: {type: string}, description: The ids of paused and running sandboxes}
             schedules: {type: array, items: {type: string}, description: The names of schedules}
+    WithheldWork:
+      type: object
+      additionalProperties: false
+      description: >-
+        Unfinished work that uses stored secrets, identity tokens or stored registry credentials. The work of a revoked
+        key gets none of these any more. Its running attempts lose their tokens and added headers, and no other attempt
+        starts.
+      properties:
+        batches: {type: array, items: {type: string}, description: 'The ids of batches. A team-mate continues each with `POST /v2/batches/{id}/retry`.'}
+        sandboxes: {type: array, items: {type: string}, description: 'The ids of sandboxes. They keep their files, but cannot be resumed. A team-mate continues each with `POST /v2/tasks/{id}/fork`.'}
+        tasks: {type: array, items: {type: string}, description: 'The ids of other tasks. A team-mate has to submit them again.'}
+        prewarms: {type: array, items: {type: string}, description: 'The images of prewarm requests. A team-mate has to repeat the requests.'}
     RemovedTask:
       type: object
       additionalProperties: false
@@ -6113,6 +6132,7 @@ components:
         limit: {enum: [key_rate, key_concurrency, key_quota, address_rate, address_concurrency, docs_rate, docs_concurrency, logs_concurrency, port_rate, port_concurrency, guesses], description: The limit that was reached}
         task: {type: string, description: The task that the error is about}
         batch: {type: string, description: The batch that the error is about}
+        renew: {type: boolean, description: 'The credential of a login has expired during the request. With a newer one, continue as after a broken connection.'}
         lost:
           description: The output that is no longer available
           type: object

@@ -30,6 +30,9 @@ type Problem struct {
 	Batch string `json:"batch,omitempty"`
 	// Lost describes the output that is gone (CodeOutputLost).
 	Lost *LostOutput `json:"lost,omitempty"`
+	// Renew says that the credential of a login has expired during the request (CodeUnauthorized). A client that has a
+	// newer one can continue as after a broken connection.
+	Renew bool `json:"renew,omitempty"`
 
 	// RetryAfter is what the Retry-After header asked for.
 	RetryAfter time.Duration `json:"-"`
@@ -83,7 +86,7 @@ func (p *Problem) temporary() bool {
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
 		return p.Code == ""
 	}
-	return false
+	return p.Renew
 }
 
 // Is matches another *Problem of the same Code, so that

@@ -6448,10 +6448,11 @@ func (x *Forget) GetEarly() bool {
 // its owner's request for the image; 0 removes it. In an agent's session it is that
 // agent's share.
 type Wish struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Spec  *Spec                  `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Count uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	Owner string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"` // whose permission to use the image applies
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Spec        *Spec                  `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Count       uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Owner       string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                                // whose permission to use the image applies
+	SubmittedBy string                 `protobuf:"bytes,6,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since log version 11, as in Task
 	// These are set only on the way to an agent.
 	ImageKey      string   `protobuf:"bytes,4,opt,name=image_key,json=imageKey,proto3" json:"image_key,omitempty"` // as in Assignment
 	Login         *Secrets `protobuf:"bytes,5,opt,name=login,proto3" json:"login,omitempty"`                       // the owner's login for the image's registry
@@ -6506,6 +6507,13 @@ func (x *Wish) GetCount() uint32 {
 func (x *Wish) GetOwner() string {
 	if x != nil {
 		return x.Owner
+	}
+	return ""
+}
+
+func (x *Wish) GetSubmittedBy() string {
+	if x != nil {
+		return x.SubmittedBy
 	}
 	return ""
 }
@@ -7677,6 +7685,7 @@ type StopBatch struct {
 	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
 	Outcome       string                 `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Waiting       bool                   `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"` // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7730,6 +7739,13 @@ func (x *StopBatch) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *StopBatch) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
 }
 
 // UpdateBatch changes the pace of a batch. A parallel of 0 changes nothing.
@@ -21132,11 +21148,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06outage\x18\x03 \x01(\tR\x06outage\"4\n" +
 	"\x06Forget\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
-	"\x05early\x18\x02 \x01(\bR\x05early\"\x98\x01\n" +
+	"\x05early\x18\x02 \x01(\bR\x05early\"\xbb\x01\n" +
 	"\x04Wish\x12 \n" +
 	"\x04spec\x18\x01 \x01(\v2\f.ecs.v1.SpecR\x04spec\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
-	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1b\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x12!\n" +
+	"\fsubmitted_by\x18\x06 \x01(\tR\vsubmittedBy\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x9a\b\n" +
 	"\x05Batch\x12(\n" +
@@ -21253,11 +21270,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\asecrets\x18\x03 \x01(\fR\asecrets\x12\x1d\n" +
 	"\n" +
 	"stdin_size\x18\x04 \x01(\x03R\tstdinSize\x12(\n" +
-	"\x10secret_env_names\x18\x05 \x03(\tR\x0esecretEnvNames\"S\n" +
+	"\x10secret_env_names\x18\x05 \x03(\tR\x0esecretEnvNames\"m\n" +
 	"\tStopBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x89\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\bR\awaiting\"\x89\x01\n" +
 	"\vUpdateBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x1a\n" +
 	"\bparallel\x18\x02 \x01(\rR\bparallel\x12\x17\n" +
