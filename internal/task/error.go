@@ -31,7 +31,7 @@ const (
 	CodeRotation      Code = "rotation_refused"   // the gossip key can't be rotated now, for example during another rotation
 
 	CodeNothingToRetry Code = "nothing_to_retry" // the batch has not finished, or has no unsuccessful item
-	CodeNoRoom         Code = "no_room"          // too many batches or waiting webhooks are stored; retry later
+	CodeNoRoom         Code = "no_room"          // too many results, batches or waiting webhooks are stored; retry later
 	CodeNotRunning     Code = "not_running"      // the task has finished or is being stopped
 
 	CodeNoStore       Code = "no_object_store"

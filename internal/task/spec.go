@@ -50,8 +50,12 @@ type Spec struct {
 	// CreateOutputs has each missing path of Outputs created as a directory of the program's user.
 	CreateOutputs bool
 	Labels        map[string]string
-	// Retention is how long the finished task is kept at most. For an item it counts from the end of its batch.
+	// Retention is how long the finished task is kept. For an item it counts from the end of its batch.
 	Retention time.Duration
+	// RetentionAsked means that the caller has chosen Retention, so that the task is never deleted earlier.
+	RetentionAsked bool
+	// Awaited means that the caller has announced to wait for the result. See Task.ReadAt.
+	Awaited bool
 	// Secrets is the encrypted Secrets message. It holds registry credentials and secret_env, and since log
 	// version 5 also Stdin, FilesTar and the content of Files. Those fields are then empty in the replicated
 	// state, and the leader fills them in when it sends the task to an agent. Only control nodes can decrypt

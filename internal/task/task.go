@@ -171,6 +171,9 @@ type Task struct {
 
 	SubmittedAt time.Time // leader's wall clock when proposed
 	FinishedAt  time.Time
+	// ReadAt is when the cluster has noted that a caller who waited has got the result, or zero. The record may be
+	// deleted early from then on.
+	ReadAt time.Time
 	// MovedDeadline replaces the deadline that the spec's Timeouts.Total sets, if it is not zero.
 	MovedDeadline time.Time
 	// DeadlineSpan is how far ahead the owner or a resume has last set the deadline; see UseLasts. Zero means Timeouts.Total.

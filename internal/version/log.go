@@ -49,6 +49,7 @@ package version
 //	11 tasks can allow kills for memory; a batch has one digest of its image, and one retry at a time;
 //	   an item whose turn is not near gives its node back, and the leader releases held items at their batch's rate;
 //	   the runs of a schedule have its time zone;
+//	   results that were read are noted, and a new batch displaces no other;
 //	   a stopped batch can end its waiting items; a prewarm request names its key; E2B's tokens end with a login;
 //	   a move or an automatic pause that ends processes is a rollback; an expired task names a withdrawn data set
 //

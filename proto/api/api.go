@@ -46,6 +46,9 @@ const (
 	// also what is not kept: the program waits while the client is behind. With a new task it
 	// announces that the client attaches at once.
 	HeaderAttached = "X-ECS-Attached"
+	// HeaderAwaited, with the value "true", announces that the client waits for its new task in a further request. The
+	// task then counts as a waiting call and not as a detached one; see SubmitOptions.Awaited.
+	HeaderAwaited = "X-ECS-Awaited"
 	// HeaderRepeatedAfter marks a request to start a command whose earlier try got no clear answer. Its value is the time
 	// since that try began, such as "1.5s". After a pause or a move in that time, the command is not started again.
 	HeaderRepeatedAfter = "X-ECS-Repeated-After"

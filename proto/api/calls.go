@@ -22,6 +22,10 @@ type SubmitOptions struct {
 	// Attach announces that the caller attaches to the task at once, see Client.Attached. The
 	// program then waits for that before output that is not kept is lost, up to 30 s.
 	Attach bool
+	// Awaited announces that the caller gets the result with Client.Wait or Client.Events, and does not need it afterwards.
+	// The cluster may then delete the task early, unless it has a Retention. So it need not refuse the task when results
+	// that nobody has read fill its memory. Wait and Attach imply Awaited.
+	Awaited bool
 }
 
 // Submit submits a task. With Wait the returned task may have finished; see
@@ -38,6 +42,9 @@ func (c *Client) Submit(ctx context.Context, r TaskRequest, o SubmitOptions) (*T
 	header := http.Header{HeaderIdempotencyKey: {o.Key}}
 	if o.Attach {
 		header.Set(HeaderAttached, "true")
+	}
+	if o.Awaited {
+		header.Set(HeaderAwaited, "true")
 	}
 	began := time.Now()
 	t, err := fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: "/v2/tasks", query: waiting(o.Wait),

@@ -115,7 +115,8 @@ func Codes() []CodeInfo {
 		{CodeQuota, http.StatusTooManyRequests, "The key's share of the queue is used up", true,
 			"The key already has the maximum number of tasks waiting for a node; the task was not accepted."},
 		{CodeNoRoom, http.StatusTooManyRequests, "No more of these can be stored now", true,
-			"The number of unfinished batches, or of undelivered webhook calls, has reached its limit. Nothing was accepted. The detail says what to do."},
+			"The results that must stay for their retention, the batches or the undelivered webhook calls have reached their limit. " +
+				"Nothing was accepted. The detail says what to do."},
 		{CodeLastAdmin, http.StatusConflict, "It is the last admin key", false,
 			"Without an admin key, no one could create keys. Create another admin key first."},
 		{CodeTooMany, http.StatusConflict, "A limit is reached", false,

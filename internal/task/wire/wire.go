@@ -64,6 +64,7 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		Recovery:      string(t.Recovery),
 
 		LinksRevokedAt: FromTime(t.LinksRevokedAt),
+		ReadAt:         FromTime(t.ReadAt),
 	}
 }
 
@@ -118,6 +119,7 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		Recovery:      task.Recovery(m.GetRecovery()),
 
 		LinksRevokedAt: ToTime(m.GetLinksRevokedAt()),
+		ReadAt:         ToTime(m.GetReadAt()),
 	}
 }
 

@@ -66,6 +66,7 @@ type Task struct {
 	Rollback       *Rollback `protobuf:"bytes,262,opt,name=rollback,proto3" json:"rollback,omitempty"`                                         // since log version 9
 	DeadlineSpan   int64     `protobuf:"varint,270,opt,name=deadline_span,json=deadlineSpan,proto3" json:"deadline_span,omitempty"`            // since log version 9
 	LinksRevokedAt int64     `protobuf:"varint,280,opt,name=links_revoked_at,json=linksRevokedAt,proto3" json:"links_revoked_at,omitempty"`    // since log version 9
+	ReadAt         int64     `protobuf:"varint,520,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`                              // since log version 11
 	ResumeTickets  []uint64  `protobuf:"fixed64,320,rep,packed,name=resume_tickets,json=resumeTickets,proto3" json:"resume_tickets,omitempty"` // since log version 10
 	PauseWanted    bool      `protobuf:"varint,321,opt,name=pause_wanted,json=pauseWanted,proto3" json:"pause_wanted,omitempty"`               // since log version 10
 	HeldSince      int64     `protobuf:"varint,70,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`                      // since log version 10; see task.Hold
@@ -353,6 +354,13 @@ func (x *Task) GetDeadlineSpan() int64 {
 func (x *Task) GetLinksRevokedAt() int64 {
 	if x != nil {
 		return x.LinksRevokedAt
+	}
+	return 0
+}
+
+func (x *Task) GetReadAt() int64 {
+	if x != nil {
+		return x.ReadAt
 	}
 	return 0
 }
@@ -704,6 +712,8 @@ type Spec struct {
 	ImageSaved            bool                   `protobuf:"varint,200,opt,name=image_saved,json=imageSaved,proto3" json:"image_saved,omitempty"`                      // since log version 8; image_digest has the saved files of a sandbox
 	ImageNeedsHoles       bool                   `protobuf:"varint,118,opt,name=image_needs_holes,json=imageNeedsHoles,proto3" json:"image_needs_holes,omitempty"`     // since log version 10; see task.StoredImage
 	AwaitMachine          bool                   `protobuf:"varint,370,opt,name=await_machine,json=awaitMachine,proto3" json:"await_machine,omitempty"`                // since log version 10
+	RetentionAsked        bool                   `protobuf:"varint,520,opt,name=retention_asked,json=retentionAsked,proto3" json:"retention_asked,omitempty"`          // since log version 11
+	Awaited               bool                   `protobuf:"varint,521,opt,name=awaited,proto3" json:"awaited,omitempty"`                                              // since log version 11
 	PauseAtDeadline       bool                   `protobuf:"varint,201,opt,name=pause_at_deadline,json=pauseAtDeadline,proto3" json:"pause_at_deadline,omitempty"`     // since log version 8
 	AutoResume            bool                   `protobuf:"varint,202,opt,name=auto_resume,json=autoResume,proto3" json:"auto_resume,omitempty"`                      // since log version 8
 	PausedTimeout         int64                  `protobuf:"varint,203,opt,name=paused_timeout,json=pausedTimeout,proto3" json:"paused_timeout,omitempty"`             // since log version 8; 0: the default
@@ -1192,6 +1202,20 @@ func (x *Spec) GetImageNeedsHoles() bool {
 func (x *Spec) GetAwaitMachine() bool {
 	if x != nil {
 		return x.AwaitMachine
+	}
+	return false
+}
+
+func (x *Spec) GetRetentionAsked() bool {
+	if x != nil {
+		return x.RetentionAsked
+	}
+	return false
+}
+
+func (x *Spec) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
 	}
 	return false
 }
@@ -3458,6 +3482,7 @@ type Command struct {
 	//	*Command_SetNode
 	//	*Command_Expire
 	//	*Command_Forget
+	//	*Command_NoteRead
 	//	*Command_Wish
 	//	*Command_Resume
 	//	*Command_Found
@@ -3674,6 +3699,15 @@ func (x *Command) GetForget() *Forget {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_Forget); ok {
 			return x.Forget
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetNoteRead() *NoteRead {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_NoteRead); ok {
+			return x.NoteRead
 		}
 	}
 	return nil
@@ -4364,6 +4398,10 @@ type Command_Forget struct {
 	Forget *Forget `protobuf:"bytes,12,opt,name=forget,proto3,oneof"`
 }
 
+type Command_NoteRead struct {
+	NoteRead *NoteRead `protobuf:"bytes,520,opt,name=note_read,json=noteRead,proto3,oneof"` // since log version 11
+}
+
 type Command_Wish struct {
 	Wish *Wish `protobuf:"bytes,13,opt,name=wish,proto3,oneof"`
 }
@@ -4665,6 +4703,8 @@ func (*Command_SetNode) isCommand_Kind() {}
 func (*Command_Expire) isCommand_Kind() {}
 
 func (*Command_Forget) isCommand_Kind() {}
+
+func (*Command_NoteRead) isCommand_Kind() {}
 
 func (*Command_Wish) isCommand_Kind() {}
 
@@ -6390,6 +6430,51 @@ func (x *Expire) GetOutage() string {
 	return ""
 }
 
+// NoteRead records that the callers of finished tasks have got their results.
+type NoteRead struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tasks         []string               `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteRead) Reset() {
+	*x = NoteRead{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteRead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteRead) ProtoMessage() {}
+
+func (x *NoteRead) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteRead.ProtoReflect.Descriptor instead.
+func (*NoteRead) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *NoteRead) GetTasks() []string {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
 // Forget deletes finished tasks.
 type Forget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6401,7 +6486,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6413,7 +6498,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6426,7 +6511,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Forget) GetTasks() []string {
@@ -6462,7 +6547,7 @@ type Wish struct {
 
 func (x *Wish) Reset() {
 	*x = Wish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6474,7 +6559,7 @@ func (x *Wish) String() string {
 func (*Wish) ProtoMessage() {}
 
 func (x *Wish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6487,7 +6572,7 @@ func (x *Wish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wish.ProtoReflect.Descriptor instead.
 func (*Wish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Wish) GetSpec() *Spec {
@@ -6576,7 +6661,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6588,7 +6673,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6601,7 +6686,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Batch) GetTemplate() *Task {
@@ -6845,7 +6930,7 @@ type ImagePin struct {
 
 func (x *ImagePin) Reset() {
 	*x = ImagePin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6857,7 +6942,7 @@ func (x *ImagePin) String() string {
 func (*ImagePin) ProtoMessage() {}
 
 func (x *ImagePin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6870,7 +6955,7 @@ func (x *ImagePin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePin.ProtoReflect.Descriptor instead.
 func (*ImagePin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ImagePin) GetDigest() string {
@@ -6897,7 +6982,7 @@ type PinImage struct {
 
 func (x *PinImage) Reset() {
 	*x = PinImage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6909,7 +6994,7 @@ func (x *PinImage) String() string {
 func (*PinImage) ProtoMessage() {}
 
 func (x *PinImage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6922,7 +7007,7 @@ func (x *PinImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinImage.ProtoReflect.Descriptor instead.
 func (*PinImage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PinImage) GetBatch() string {
@@ -6952,7 +7037,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6964,7 +7049,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6977,7 +7062,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Bundle) GetName() string {
@@ -7022,7 +7107,7 @@ type MovedResults struct {
 
 func (x *MovedResults) Reset() {
 	*x = MovedResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7034,7 +7119,7 @@ func (x *MovedResults) String() string {
 func (*MovedResults) ProtoMessage() {}
 
 func (x *MovedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7047,7 +7132,7 @@ func (x *MovedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedResults.ProtoReflect.Descriptor instead.
 func (*MovedResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MovedResults) GetBundle() *Bundle {
@@ -7104,7 +7189,7 @@ type MoveResults struct {
 
 func (x *MoveResults) Reset() {
 	*x = MoveResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7201,7 @@ func (x *MoveResults) String() string {
 func (*MoveResults) ProtoMessage() {}
 
 func (x *MoveResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7214,7 @@ func (x *MoveResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResults.ProtoReflect.Descriptor instead.
 func (*MoveResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MoveResults) GetBatch() string {
@@ -7170,7 +7255,7 @@ type NoteItemFiles struct {
 
 func (x *NoteItemFiles) Reset() {
 	*x = NoteItemFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7182,7 +7267,7 @@ func (x *NoteItemFiles) String() string {
 func (*NoteItemFiles) ProtoMessage() {}
 
 func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7195,7 +7280,7 @@ func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteItemFiles.ProtoReflect.Descriptor instead.
 func (*NoteItemFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NoteItemFiles) GetBatch() string {
@@ -7222,7 +7307,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7234,7 +7319,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7247,7 +7332,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -7273,7 +7358,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7285,7 +7370,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7298,7 +7383,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -7326,7 +7411,7 @@ type BatchItem struct {
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7338,7 +7423,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7351,7 +7436,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -7433,7 +7518,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7445,7 +7530,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7458,7 +7543,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -7481,7 +7566,7 @@ type StoreBatch struct {
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7493,7 +7578,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7506,7 +7591,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -7555,7 +7640,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7567,7 +7652,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7580,7 +7665,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -7617,7 +7702,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7629,7 +7714,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7642,7 +7727,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -7692,7 +7777,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7704,7 +7789,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7717,7 +7802,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -7761,7 +7846,7 @@ type UpdateBatch struct {
 
 func (x *UpdateBatch) Reset() {
 	*x = UpdateBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7773,7 +7858,7 @@ func (x *UpdateBatch) String() string {
 func (*UpdateBatch) ProtoMessage() {}
 
 func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7786,7 +7871,7 @@ func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBatch.ProtoReflect.Descriptor instead.
 func (*UpdateBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *UpdateBatch) GetBatch() string {
@@ -7828,7 +7913,7 @@ type ReleaseItems struct {
 
 func (x *ReleaseItems) Reset() {
 	*x = ReleaseItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7840,7 +7925,7 @@ func (x *ReleaseItems) String() string {
 func (*ReleaseItems) ProtoMessage() {}
 
 func (x *ReleaseItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7853,7 +7938,7 @@ func (x *ReleaseItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseItems.ProtoReflect.Descriptor instead.
 func (*ReleaseItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReleaseItems) GetBatch() string {
@@ -7879,7 +7964,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7891,7 +7976,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7904,7 +7989,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -7927,7 +8012,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7939,7 +8024,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7952,7 +8037,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -7980,7 +8065,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7992,7 +8077,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8005,7 +8090,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Waited) GetTask() string {
@@ -8032,7 +8117,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8044,7 +8129,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8057,7 +8142,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Found) GetCluster() string {
@@ -8078,7 +8163,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8090,7 +8175,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8103,7 +8188,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -8123,7 +8208,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8135,7 +8220,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8148,7 +8233,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -8176,7 +8261,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8273,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8286,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -8224,7 +8309,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8236,7 +8321,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8249,7 +8334,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -8300,7 +8385,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8312,7 +8397,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8325,7 +8410,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -8361,7 +8446,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8373,7 +8458,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8386,7 +8471,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -8414,7 +8499,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8426,7 +8511,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8439,7 +8524,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -8465,7 +8550,7 @@ type SetPools struct {
 
 func (x *SetPools) Reset() {
 	*x = SetPools{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8477,7 +8562,7 @@ func (x *SetPools) String() string {
 func (*SetPools) ProtoMessage() {}
 
 func (x *SetPools) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8490,7 +8575,7 @@ func (x *SetPools) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPools.ProtoReflect.Descriptor instead.
 func (*SetPools) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetPools) GetPools() []*Pool {
@@ -8531,7 +8616,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8543,7 +8628,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8556,7 +8641,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Pool) GetName() string {
@@ -8725,7 +8810,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +8822,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +8835,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -8786,7 +8871,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8798,7 +8883,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8811,7 +8896,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Setting) GetValue() string {
@@ -8847,7 +8932,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8859,7 +8944,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8872,7 +8957,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -8909,7 +8994,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8921,7 +9006,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8934,7 +9019,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -8985,7 +9070,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8997,7 +9082,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9010,7 +9095,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -9094,7 +9179,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9106,7 +9191,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9119,7 +9204,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -9148,7 +9233,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9160,7 +9245,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9173,7 +9258,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -9208,7 +9293,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9220,7 +9305,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9233,7 +9318,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -9264,7 +9349,7 @@ type RotateKey struct {
 
 func (x *RotateKey) Reset() {
 	*x = RotateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9276,7 +9361,7 @@ func (x *RotateKey) String() string {
 func (*RotateKey) ProtoMessage() {}
 
 func (x *RotateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9289,7 +9374,7 @@ func (x *RotateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKey.ProtoReflect.Descriptor instead.
 func (*RotateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RotateKey) GetId() string {
@@ -9336,7 +9421,7 @@ type ExpireKeys struct {
 
 func (x *ExpireKeys) Reset() {
 	*x = ExpireKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9348,7 +9433,7 @@ func (x *ExpireKeys) String() string {
 func (*ExpireKeys) ProtoMessage() {}
 
 func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9361,7 +9446,7 @@ func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeys.ProtoReflect.Descriptor instead.
 func (*ExpireKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 // NoteKeyUse records that API keys were used on the day of the command.
@@ -9374,7 +9459,7 @@ type NoteKeyUse struct {
 
 func (x *NoteKeyUse) Reset() {
 	*x = NoteKeyUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9386,7 +9471,7 @@ func (x *NoteKeyUse) String() string {
 func (*NoteKeyUse) ProtoMessage() {}
 
 func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9399,7 +9484,7 @@ func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteKeyUse.ProtoReflect.Descriptor instead.
 func (*NoteKeyUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *NoteKeyUse) GetIds() []string {
@@ -9420,7 +9505,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9432,7 +9517,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9445,7 +9530,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -9476,7 +9561,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9488,7 +9573,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9501,7 +9586,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -9543,7 +9628,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9555,7 +9640,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9568,7 +9653,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -9593,7 +9678,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9605,7 +9690,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9618,7 +9703,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -9661,7 +9746,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9673,7 +9758,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9686,7 +9771,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -9716,7 +9801,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9728,7 +9813,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9741,7 +9826,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -9776,7 +9861,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9788,7 +9873,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9801,7 +9886,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GossipKey) GetId() string {
@@ -9834,7 +9919,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9846,7 +9931,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9859,7 +9944,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -9922,7 +10007,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9934,7 +10019,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9947,7 +10032,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -9998,7 +10083,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10010,7 +10095,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10023,7 +10108,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *APIKey) GetId() string {
@@ -10209,7 +10294,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10221,7 +10306,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10234,7 +10319,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AccessRule) GetIssuer() string {
@@ -10293,7 +10378,7 @@ type PersonBlock struct {
 
 func (x *PersonBlock) Reset() {
 	*x = PersonBlock{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10305,7 +10390,7 @@ func (x *PersonBlock) String() string {
 func (*PersonBlock) ProtoMessage() {}
 
 func (x *PersonBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10318,7 +10403,7 @@ func (x *PersonBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersonBlock.ProtoReflect.Descriptor instead.
 func (*PersonBlock) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PersonBlock) GetPerson() string {
@@ -10380,7 +10465,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10392,7 +10477,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10405,7 +10490,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -10523,7 +10608,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10535,7 +10620,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10548,7 +10633,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Names) GetNames() []string {
@@ -10581,7 +10666,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10593,7 +10678,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10606,7 +10691,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -10705,7 +10790,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10717,7 +10802,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10730,7 +10815,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -10768,7 +10853,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10780,7 +10865,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10793,7 +10878,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -10871,7 +10956,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10883,7 +10968,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10896,7 +10981,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -11312,7 +11397,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11324,7 +11409,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11337,7 +11422,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -11380,7 +11465,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11392,7 +11477,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11405,7 +11490,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -11496,7 +11581,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11508,7 +11593,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11521,7 +11606,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -11590,7 +11675,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11602,7 +11687,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11615,7 +11700,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -11863,7 +11948,7 @@ type ScheduleTiming struct {
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11875,7 +11960,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11888,7 +11973,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -11950,7 +12035,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11962,7 +12047,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11975,7 +12060,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Schedule) GetInput() string {
@@ -12058,7 +12143,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12070,7 +12155,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12083,7 +12168,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -12162,7 +12247,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12174,7 +12259,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12187,7 +12272,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -12238,7 +12323,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12250,7 +12335,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12263,7 +12348,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -12318,7 +12403,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12330,7 +12415,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12343,7 +12428,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -12420,7 +12505,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12432,7 +12517,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12445,7 +12530,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -12482,7 +12567,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12494,7 +12579,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12507,7 +12592,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -12597,7 +12682,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12609,7 +12694,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12622,7 +12707,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -12651,7 +12736,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12663,7 +12748,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12676,7 +12761,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -12710,7 +12795,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12722,7 +12807,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12735,7 +12820,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -12755,7 +12840,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12767,7 +12852,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12780,7 +12865,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -12800,7 +12885,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12812,7 +12897,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12825,7 +12910,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -12854,7 +12939,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12866,7 +12951,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12879,7 +12964,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -12933,7 +13018,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12945,7 +13030,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12958,7 +13043,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Member) GetId() string {
@@ -13126,7 +13211,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13138,7 +13223,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13151,7 +13236,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -13277,7 +13362,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13289,7 +13374,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13302,7 +13387,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -13376,7 +13461,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13388,7 +13473,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13401,7 +13486,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -13485,7 +13570,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13497,7 +13582,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13510,7 +13595,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -13541,7 +13626,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13553,7 +13638,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13566,7 +13651,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -13614,7 +13699,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13626,7 +13711,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13639,7 +13724,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -13658,7 +13743,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13670,7 +13755,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13683,7 +13768,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -13737,7 +13822,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13749,7 +13834,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13762,7 +13847,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -13793,7 +13878,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13805,7 +13890,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13818,7 +13903,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -14068,7 +14153,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14080,7 +14165,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14093,7 +14178,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -14128,7 +14213,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14140,7 +14225,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14153,7 +14238,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Take) GetToken() *Token {
@@ -14223,7 +14308,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14235,7 +14320,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14248,7 +14333,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -14270,7 +14355,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14282,7 +14367,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14295,7 +14380,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -14334,7 +14419,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14346,7 +14431,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14359,7 +14444,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -14413,7 +14498,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14425,7 +14510,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14438,7 +14523,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -14454,7 +14539,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14466,7 +14551,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14479,7 +14564,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -14516,7 +14601,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14528,7 +14613,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14541,7 +14626,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -14595,7 +14680,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14607,7 +14692,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14620,7 +14705,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -14730,7 +14815,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14742,7 +14827,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14755,7 +14840,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -14773,7 +14858,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14785,7 +14870,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14798,7 +14883,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 type ImageProposal struct {
@@ -14811,7 +14896,7 @@ type ImageProposal struct {
 
 func (x *ImageProposal) Reset() {
 	*x = ImageProposal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14823,7 +14908,7 @@ func (x *ImageProposal) String() string {
 func (*ImageProposal) ProtoMessage() {}
 
 func (x *ImageProposal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14836,7 +14921,7 @@ func (x *ImageProposal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageProposal.ProtoReflect.Descriptor instead.
 func (*ImageProposal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ImageProposal) GetToken() *Token {
@@ -14865,7 +14950,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14877,7 +14962,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14890,7 +14975,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -14915,7 +15000,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14927,7 +15012,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14940,7 +15025,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -14956,7 +15041,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14968,7 +15053,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14981,7 +15066,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -15025,7 +15110,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15037,7 +15122,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15050,7 +15135,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -15092,7 +15177,7 @@ type IdentityFiles struct {
 
 func (x *IdentityFiles) Reset() {
 	*x = IdentityFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15104,7 +15189,7 @@ func (x *IdentityFiles) String() string {
 func (*IdentityFiles) ProtoMessage() {}
 
 func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15117,7 +15202,7 @@ func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityFiles.ProtoReflect.Descriptor instead.
 func (*IdentityFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *IdentityFiles) GetToken() *Token {
@@ -15148,7 +15233,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15160,7 +15245,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15173,7 +15258,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Identity) GetName() string {
@@ -15226,7 +15311,7 @@ type SigningKeys struct {
 
 func (x *SigningKeys) Reset() {
 	*x = SigningKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15238,7 +15323,7 @@ func (x *SigningKeys) String() string {
 func (*SigningKeys) ProtoMessage() {}
 
 func (x *SigningKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15251,7 +15336,7 @@ func (x *SigningKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKeys.ProtoReflect.Descriptor instead.
 func (*SigningKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SigningKeys) GetCurrent() string {
@@ -15307,7 +15392,7 @@ type RetiredKey struct {
 
 func (x *RetiredKey) Reset() {
 	*x = RetiredKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15319,7 +15404,7 @@ func (x *RetiredKey) String() string {
 func (*RetiredKey) ProtoMessage() {}
 
 func (x *RetiredKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15332,7 +15417,7 @@ func (x *RetiredKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetiredKey.ProtoReflect.Descriptor instead.
 func (*RetiredKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RetiredKey) GetSeed() string {
@@ -15361,7 +15446,7 @@ type RotateSigningKey struct {
 
 func (x *RotateSigningKey) Reset() {
 	*x = RotateSigningKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15373,7 +15458,7 @@ func (x *RotateSigningKey) String() string {
 func (*RotateSigningKey) ProtoMessage() {}
 
 func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15386,7 +15471,7 @@ func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSigningKey.ProtoReflect.Descriptor instead.
 func (*RotateSigningKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RotateSigningKey) GetBegin() string {
@@ -15423,7 +15508,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15435,7 +15520,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15448,7 +15533,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -15483,7 +15568,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15495,7 +15580,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15508,7 +15593,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Redirect) GetId() string {
@@ -15539,7 +15624,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15551,7 +15636,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15564,7 +15649,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -15602,7 +15687,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15614,7 +15699,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15627,7 +15712,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -15685,7 +15770,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15697,7 +15782,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15710,7 +15795,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -15760,7 +15845,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15772,7 +15857,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15785,7 +15870,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -15817,7 +15902,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15829,7 +15914,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15842,7 +15927,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 type FilesUnavailableAnswer struct {
@@ -15853,7 +15938,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15865,7 +15950,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15878,7 +15963,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -15893,7 +15978,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15905,7 +15990,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15918,7 +16003,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -15963,7 +16048,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15975,7 +16060,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15988,7 +16073,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -16074,7 +16159,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16086,7 +16171,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16099,7 +16184,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -16133,7 +16218,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16145,7 +16230,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16158,7 +16243,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -16187,7 +16272,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16199,7 +16284,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16212,7 +16297,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -16240,7 +16325,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16252,7 +16337,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16265,7 +16350,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -16284,7 +16369,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16296,7 +16381,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16309,7 +16394,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -16334,7 +16419,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16346,7 +16431,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16359,7 +16444,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -16421,7 +16506,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16433,7 +16518,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16446,7 +16531,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -16470,7 +16555,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16482,7 +16567,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16495,7 +16580,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -16552,7 +16637,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16564,7 +16649,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16577,7 +16662,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Refusal) GetCode() string {
@@ -16609,7 +16694,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16621,7 +16706,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16634,7 +16719,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 type ReadIndexAnswer struct {
@@ -16647,7 +16732,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16659,7 +16744,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16672,7 +16757,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -16699,7 +16784,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16711,7 +16796,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16724,7 +16809,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -16745,7 +16830,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16757,7 +16842,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16770,7 +16855,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -16804,7 +16889,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16816,7 +16901,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16829,7 +16914,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -16850,7 +16935,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16862,7 +16947,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16875,7 +16960,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -16912,7 +16997,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16924,7 +17009,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16937,7 +17022,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -16978,7 +17063,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16990,7 +17075,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17003,7 +17088,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -17067,7 +17152,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17079,7 +17164,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17092,7 +17177,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -17139,7 +17224,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17151,7 +17236,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17164,7 +17249,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -17205,7 +17290,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17217,7 +17302,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17230,7 +17315,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -17257,7 +17342,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17269,7 +17354,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17282,7 +17367,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 type UpgradeAnswer struct {
@@ -17295,7 +17380,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17307,7 +17392,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17320,7 +17405,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -17346,7 +17431,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17358,7 +17443,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17371,7 +17456,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 type GoAnswer struct {
@@ -17383,7 +17468,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17395,7 +17480,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17408,7 +17493,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -17429,7 +17514,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17441,7 +17526,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17454,7 +17539,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -17480,7 +17565,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17492,7 +17577,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17505,7 +17590,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -17530,7 +17615,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17542,7 +17627,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17555,7 +17640,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -17608,7 +17693,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17620,7 +17705,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17633,7 +17718,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -17645,7 +17730,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17657,7 +17742,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17670,7 +17755,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 type DownloadsAnswer struct {
@@ -17682,7 +17767,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17694,7 +17779,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17707,7 +17792,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -17729,7 +17814,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17741,7 +17826,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17754,7 +17839,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -17788,7 +17873,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17800,7 +17885,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17813,7 +17898,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -17832,7 +17917,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17844,7 +17929,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17857,7 +17942,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -17886,7 +17971,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17898,7 +17983,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17911,7 +17996,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -17989,7 +18074,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18001,7 +18086,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18014,7 +18099,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -18051,7 +18136,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18063,7 +18148,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18076,7 +18161,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -18118,7 +18203,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18130,7 +18215,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18143,7 +18228,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -18177,7 +18262,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18189,7 +18274,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18202,7 +18287,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -18222,7 +18307,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18234,7 +18319,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18247,7 +18332,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -18273,7 +18358,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18285,7 +18370,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18298,7 +18383,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -18315,7 +18400,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18327,7 +18412,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18340,7 +18425,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -18382,7 +18467,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18394,7 +18479,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18407,7 +18492,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -18430,7 +18515,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18442,7 +18527,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18455,7 +18540,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -18489,7 +18574,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18501,7 +18586,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18514,7 +18599,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -18532,7 +18617,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18544,7 +18629,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18557,7 +18642,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -18585,7 +18670,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18597,7 +18682,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18610,7 +18695,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *Blob) GetId() string {
@@ -18746,7 +18831,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18758,7 +18843,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18771,7 +18856,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *Backup) GetId() string {
@@ -18862,7 +18947,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18874,7 +18959,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18887,7 +18972,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -18926,7 +19011,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18938,7 +19023,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18951,7 +19036,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -19007,7 +19092,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19019,7 +19104,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19032,7 +19117,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -19065,7 +19150,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19077,7 +19162,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19090,7 +19175,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -19156,7 +19241,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19168,7 +19253,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19181,7 +19266,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -19241,7 +19326,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19253,7 +19338,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19266,7 +19351,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Build) GetOwner() string {
@@ -19370,7 +19455,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19382,7 +19467,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19395,7 +19480,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -19425,7 +19510,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19437,7 +19522,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19450,7 +19535,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -19501,7 +19586,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19513,7 +19598,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19526,7 +19611,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -19577,7 +19662,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19589,7 +19674,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19602,7 +19687,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -19654,7 +19739,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19666,7 +19751,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19679,7 +19764,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -19729,7 +19814,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19741,7 +19826,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19754,7 +19839,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -19788,7 +19873,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19800,7 +19885,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19813,7 +19898,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -19833,7 +19918,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19845,7 +19930,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19858,7 +19943,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -19879,7 +19964,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19891,7 +19976,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19904,7 +19989,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -19944,7 +20029,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19956,7 +20041,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19969,7 +20054,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -20045,7 +20130,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20057,7 +20142,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20070,7 +20155,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -20097,7 +20182,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20109,7 +20194,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20122,7 +20207,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -20182,7 +20267,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20194,7 +20279,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20207,7 +20292,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *SavedBase) GetId() string {
@@ -20266,7 +20351,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20278,7 +20363,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20291,7 +20376,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -20339,7 +20424,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20351,7 +20436,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20364,7 +20449,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -20390,7 +20475,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20402,7 +20487,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20415,7 +20500,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{242}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -20441,7 +20526,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[260]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20453,7 +20538,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[260]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20466,7 +20551,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -20529,7 +20614,7 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\x8b\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xa5\n" +
 	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
@@ -20577,7 +20662,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"save_error\x18\x85\x02 \x01(\tR\tsaveError\x12-\n" +
 	"\brollback\x18\x86\x02 \x01(\v2\x10.ecs.v1.RollbackR\brollback\x12$\n" +
 	"\rdeadline_span\x18\x8e\x02 \x01(\x03R\fdeadlineSpan\x12)\n" +
-	"\x10links_revoked_at\x18\x98\x02 \x01(\x03R\x0elinksRevokedAt\x12&\n" +
+	"\x10links_revoked_at\x18\x98\x02 \x01(\x03R\x0elinksRevokedAt\x12\x18\n" +
+	"\aread_at\x18\x88\x04 \x01(\x03R\x06readAt\x12&\n" +
 	"\x0eresume_tickets\x18\xc0\x02 \x03(\x06R\rresumeTickets\x12\"\n" +
 	"\fpause_wanted\x18\xc1\x02 \x01(\bR\vpauseWanted\x12\x1d\n" +
 	"\n" +
@@ -20605,7 +20691,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb6\x15\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xfb\x15\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -20680,7 +20766,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\vimage_saved\x18\xc8\x01 \x01(\bR\n" +
 	"imageSaved\x12*\n" +
 	"\x11image_needs_holes\x18v \x01(\bR\x0fimageNeedsHoles\x12$\n" +
-	"\rawait_machine\x18\xf2\x02 \x01(\bR\fawaitMachine\x12+\n" +
+	"\rawait_machine\x18\xf2\x02 \x01(\bR\fawaitMachine\x12(\n" +
+	"\x0fretention_asked\x18\x88\x04 \x01(\bR\x0eretentionAsked\x12\x19\n" +
+	"\aawaited\x18\x89\x04 \x01(\bR\aawaited\x12+\n" +
 	"\x11pause_at_deadline\x18\xc9\x01 \x01(\bR\x0fpauseAtDeadline\x12 \n" +
 	"\vauto_resume\x18\xca\x01 \x01(\bR\n" +
 	"autoResume\x12&\n" +
@@ -20920,7 +21008,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xe9#\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x9b$\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -20934,7 +21022,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\bset_node\x18\n" +
 	" \x01(\v2\x0f.ecs.v1.SetNodeH\x00R\asetNode\x12(\n" +
 	"\x06expire\x18\v \x01(\v2\x0e.ecs.v1.ExpireH\x00R\x06expire\x12(\n" +
-	"\x06forget\x18\f \x01(\v2\x0e.ecs.v1.ForgetH\x00R\x06forget\x12\"\n" +
+	"\x06forget\x18\f \x01(\v2\x0e.ecs.v1.ForgetH\x00R\x06forget\x120\n" +
+	"\tnote_read\x18\x88\x04 \x01(\v2\x10.ecs.v1.NoteReadH\x00R\bnoteRead\x12\"\n" +
 	"\x04wish\x18\r \x01(\v2\f.ecs.v1.WishH\x00R\x04wish\x12(\n" +
 	"\x06resume\x18\x15 \x01(\v2\x0e.ecs.v1.ResumeH\x00R\x06resume\x12%\n" +
 	"\x05found\x18\x0e \x01(\v2\r.ecs.v1.FoundH\x00R\x05found\x128\n" +
@@ -21145,7 +21234,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06Expire\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x12\n" +
 	"\x04held\x18\x02 \x01(\bR\x04held\x12\x16\n" +
-	"\x06outage\x18\x03 \x01(\tR\x06outage\"4\n" +
+	"\x06outage\x18\x03 \x01(\tR\x06outage\" \n" +
+	"\bNoteRead\x12\x14\n" +
+	"\x05tasks\x18\x01 \x03(\tR\x05tasks\"4\n" +
 	"\x06Forget\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
 	"\x05early\x18\x02 \x01(\bR\x05early\"\xbb\x01\n" +
@@ -22352,7 +22443,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 261)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 262)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -22408,213 +22499,214 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*LoseAttempt)(nil),            // 51: ecs.v1.LoseAttempt
 	(*SetNode)(nil),                // 52: ecs.v1.SetNode
 	(*Expire)(nil),                 // 53: ecs.v1.Expire
-	(*Forget)(nil),                 // 54: ecs.v1.Forget
-	(*Wish)(nil),                   // 55: ecs.v1.Wish
-	(*Batch)(nil),                  // 56: ecs.v1.Batch
-	(*ImagePin)(nil),               // 57: ecs.v1.ImagePin
-	(*PinImage)(nil),               // 58: ecs.v1.PinImage
-	(*Bundle)(nil),                 // 59: ecs.v1.Bundle
-	(*MovedResults)(nil),           // 60: ecs.v1.MovedResults
-	(*MoveResults)(nil),            // 61: ecs.v1.MoveResults
-	(*NoteItemFiles)(nil),          // 62: ecs.v1.NoteItemFiles
-	(*BatchPiece)(nil),             // 63: ecs.v1.BatchPiece
-	(*BatchItems)(nil),             // 64: ecs.v1.BatchItems
-	(*BatchItem)(nil),              // 65: ecs.v1.BatchItem
-	(*BatchEnds)(nil),              // 66: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),             // 67: ecs.v1.StoreBatch
-	(*StartItems)(nil),             // 68: ecs.v1.StartItems
-	(*StartedItem)(nil),            // 69: ecs.v1.StartedItem
-	(*StopBatch)(nil),              // 70: ecs.v1.StopBatch
-	(*UpdateBatch)(nil),            // 71: ecs.v1.UpdateBatch
-	(*ReleaseItems)(nil),           // 72: ecs.v1.ReleaseItems
-	(*ForgetBatches)(nil),          // 73: ecs.v1.ForgetBatches
-	(*Resume)(nil),                 // 74: ecs.v1.Resume
-	(*Waited)(nil),                 // 75: ecs.v1.Waited
-	(*Found)(nil),                  // 76: ecs.v1.Found
-	(*ForgetNodes)(nil),            // 77: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),               // 78: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),            // 79: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),            // 80: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),       // 81: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),        // 82: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),              // 83: ecs.v1.NoteStore
-	(*SetPools)(nil),               // 84: ecs.v1.SetPools
-	(*Pool)(nil),                   // 85: ecs.v1.Pool
-	(*ChangeSettings)(nil),         // 86: ecs.v1.ChangeSettings
-	(*Setting)(nil),                // 87: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),      // 88: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),          // 89: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),             // 90: ecs.v1.DailyUsage
-	(*PutKey)(nil),                 // 91: ecs.v1.PutKey
-	(*RevokeKey)(nil),              // 92: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),              // 93: ecs.v1.UpdateKey
-	(*RotateKey)(nil),              // 94: ecs.v1.RotateKey
-	(*ExpireKeys)(nil),             // 95: ecs.v1.ExpireKeys
-	(*NoteKeyUse)(nil),             // 96: ecs.v1.NoteKeyUse
-	(*PutToken)(nil),               // 97: ecs.v1.PutToken
-	(*SpendToken)(nil),             // 98: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),      // 99: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),        // 100: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),       // 101: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),       // 102: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),              // 103: ecs.v1.GossipKey
-	(*GossipKeys)(nil),             // 104: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),           // 105: ecs.v1.GossipHolder
-	(*APIKey)(nil),                 // 106: ecs.v1.APIKey
-	(*AccessRule)(nil),             // 107: ecs.v1.AccessRule
-	(*PersonBlock)(nil),            // 108: ecs.v1.PersonBlock
-	(*Ceilings)(nil),               // 109: ecs.v1.Ceilings
-	(*Names)(nil),                  // 110: ecs.v1.Names
-	(*JoinToken)(nil),              // 111: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 112: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 113: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 114: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 115: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 116: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 117: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 118: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 119: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 120: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 121: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 122: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 123: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 124: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 125: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 126: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 127: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 128: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 129: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 130: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 131: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 132: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 133: ecs.v1.Member
-	(*AgentMessage)(nil),           // 134: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 135: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 136: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 137: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 138: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 139: ecs.v1.HandOn
-	(*Taken)(nil),                  // 140: ecs.v1.Taken
-	(*Goodbye)(nil),                // 141: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 142: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 143: ecs.v1.Grant
-	(*Take)(nil),                   // 144: ecs.v1.Take
-	(*CallOff)(nil),                // 145: ecs.v1.CallOff
-	(*Held)(nil),                   // 146: ecs.v1.Held
-	(*HandedOn)(nil),               // 147: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 148: ecs.v1.Leave
-	(*Welcome)(nil),                // 149: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 150: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 151: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 152: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 153: ecs.v1.TurnAnswer
-	(*ImageProposal)(nil),          // 154: ecs.v1.ImageProposal
-	(*MoveRequest)(nil),            // 155: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 156: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 157: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 158: ecs.v1.HostList
-	(*IdentityFiles)(nil),          // 159: ecs.v1.IdentityFiles
-	(*Identity)(nil),               // 160: ecs.v1.Identity
-	(*SigningKeys)(nil),            // 161: ecs.v1.SigningKeys
-	(*RetiredKey)(nil),             // 162: ecs.v1.RetiredKey
-	(*RotateSigningKey)(nil),       // 163: ecs.v1.RotateSigningKey
-	(*StatusAnswer)(nil),           // 164: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 165: ecs.v1.Redirect
-	(*Refused)(nil),                // 166: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 167: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 168: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 169: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 170: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 171: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 172: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 173: ecs.v1.AttachInput
-	(*InputData)(nil),              // 174: ecs.v1.InputData
-	(*WindowSize)(nil),             // 175: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 176: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 177: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 178: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 179: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 180: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 181: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 182: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 183: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 184: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 185: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 186: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 187: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 188: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 189: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 190: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 191: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 192: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 193: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 194: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 195: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 196: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 197: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 198: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 199: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 200: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 201: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 202: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 203: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 204: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 205: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 206: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 207: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 208: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 209: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 210: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 211: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 212: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 213: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 214: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 215: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 216: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 217: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 218: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 219: ecs.v1.Blob
-	(*Backup)(nil),                 // 220: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 221: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 222: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 223: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 224: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 225: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 226: ecs.v1.Build
-	(*BuildLine)(nil),              // 227: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 228: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 229: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 230: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 231: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 232: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 233: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 234: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 235: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 236: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 237: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 238: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 239: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 240: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 241: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 242: ecs.v1.NetworkAnswer
-	nil,                            // 243: ecs.v1.Spec.LabelsEntry
-	nil,                            // 244: ecs.v1.Headers.ByHostEntry
-	nil,                            // 245: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 246: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 247: ecs.v1.Node.AttributesEntry
-	nil,                            // 248: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 249: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 250: ecs.v1.Pool.AttributesEntry
-	nil,                            // 251: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 252: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 253: ecs.v1.AccessRule.ClaimsEntry
-	nil,                            // 254: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 255: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 256: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 257: ecs.v1.TriesAnswer.TriesEntry
-	nil,                            // 258: ecs.v1.Assignment.IdentityFilesEntry
-	nil,                            // 259: ecs.v1.IdentityFiles.FilesEntry
-	(*ImageManifest_Layer)(nil),    // 260: ecs.v1.ImageManifest.Layer
+	(*NoteRead)(nil),               // 54: ecs.v1.NoteRead
+	(*Forget)(nil),                 // 55: ecs.v1.Forget
+	(*Wish)(nil),                   // 56: ecs.v1.Wish
+	(*Batch)(nil),                  // 57: ecs.v1.Batch
+	(*ImagePin)(nil),               // 58: ecs.v1.ImagePin
+	(*PinImage)(nil),               // 59: ecs.v1.PinImage
+	(*Bundle)(nil),                 // 60: ecs.v1.Bundle
+	(*MovedResults)(nil),           // 61: ecs.v1.MovedResults
+	(*MoveResults)(nil),            // 62: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),          // 63: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),             // 64: ecs.v1.BatchPiece
+	(*BatchItems)(nil),             // 65: ecs.v1.BatchItems
+	(*BatchItem)(nil),              // 66: ecs.v1.BatchItem
+	(*BatchEnds)(nil),              // 67: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),             // 68: ecs.v1.StoreBatch
+	(*StartItems)(nil),             // 69: ecs.v1.StartItems
+	(*StartedItem)(nil),            // 70: ecs.v1.StartedItem
+	(*StopBatch)(nil),              // 71: ecs.v1.StopBatch
+	(*UpdateBatch)(nil),            // 72: ecs.v1.UpdateBatch
+	(*ReleaseItems)(nil),           // 73: ecs.v1.ReleaseItems
+	(*ForgetBatches)(nil),          // 74: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 75: ecs.v1.Resume
+	(*Waited)(nil),                 // 76: ecs.v1.Waited
+	(*Found)(nil),                  // 77: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 78: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 79: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 80: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 81: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 82: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 83: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 84: ecs.v1.NoteStore
+	(*SetPools)(nil),               // 85: ecs.v1.SetPools
+	(*Pool)(nil),                   // 86: ecs.v1.Pool
+	(*ChangeSettings)(nil),         // 87: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 88: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 89: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 90: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 91: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 92: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 93: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 94: ecs.v1.UpdateKey
+	(*RotateKey)(nil),              // 95: ecs.v1.RotateKey
+	(*ExpireKeys)(nil),             // 96: ecs.v1.ExpireKeys
+	(*NoteKeyUse)(nil),             // 97: ecs.v1.NoteKeyUse
+	(*PutToken)(nil),               // 98: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 99: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 100: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 101: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 102: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 103: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 104: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 105: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 106: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 107: ecs.v1.APIKey
+	(*AccessRule)(nil),             // 108: ecs.v1.AccessRule
+	(*PersonBlock)(nil),            // 109: ecs.v1.PersonBlock
+	(*Ceilings)(nil),               // 110: ecs.v1.Ceilings
+	(*Names)(nil),                  // 111: ecs.v1.Names
+	(*JoinToken)(nil),              // 112: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 113: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 114: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 115: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 116: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 117: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 118: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 119: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 120: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 121: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 122: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 123: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 124: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 125: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 126: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 127: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 128: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 129: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 130: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 131: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 132: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 133: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 134: ecs.v1.Member
+	(*AgentMessage)(nil),           // 135: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 136: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 137: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 138: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 139: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 140: ecs.v1.HandOn
+	(*Taken)(nil),                  // 141: ecs.v1.Taken
+	(*Goodbye)(nil),                // 142: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 143: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 144: ecs.v1.Grant
+	(*Take)(nil),                   // 145: ecs.v1.Take
+	(*CallOff)(nil),                // 146: ecs.v1.CallOff
+	(*Held)(nil),                   // 147: ecs.v1.Held
+	(*HandedOn)(nil),               // 148: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 149: ecs.v1.Leave
+	(*Welcome)(nil),                // 150: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 151: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 152: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 153: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 154: ecs.v1.TurnAnswer
+	(*ImageProposal)(nil),          // 155: ecs.v1.ImageProposal
+	(*MoveRequest)(nil),            // 156: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 157: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 158: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 159: ecs.v1.HostList
+	(*IdentityFiles)(nil),          // 160: ecs.v1.IdentityFiles
+	(*Identity)(nil),               // 161: ecs.v1.Identity
+	(*SigningKeys)(nil),            // 162: ecs.v1.SigningKeys
+	(*RetiredKey)(nil),             // 163: ecs.v1.RetiredKey
+	(*RotateSigningKey)(nil),       // 164: ecs.v1.RotateSigningKey
+	(*StatusAnswer)(nil),           // 165: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 166: ecs.v1.Redirect
+	(*Refused)(nil),                // 167: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 168: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 169: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 170: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 171: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 172: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 173: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 174: ecs.v1.AttachInput
+	(*InputData)(nil),              // 175: ecs.v1.InputData
+	(*WindowSize)(nil),             // 176: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 177: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 178: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 179: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 180: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 181: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 182: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 183: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 184: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 185: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 186: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 187: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 188: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 189: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 190: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 191: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 192: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 193: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 194: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 195: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 196: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 197: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 198: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 199: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 200: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 201: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 202: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 203: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 204: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 205: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 206: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 207: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 208: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 209: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 210: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 211: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 212: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 213: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 214: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 215: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 216: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 217: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 218: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 219: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 220: ecs.v1.Blob
+	(*Backup)(nil),                 // 221: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 222: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 223: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 224: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 225: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 226: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 227: ecs.v1.Build
+	(*BuildLine)(nil),              // 228: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 229: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 230: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 231: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 232: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 233: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 234: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 235: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 236: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 237: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 238: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 239: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 240: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 241: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 242: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 243: ecs.v1.NetworkAnswer
+	nil,                            // 244: ecs.v1.Spec.LabelsEntry
+	nil,                            // 245: ecs.v1.Headers.ByHostEntry
+	nil,                            // 246: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 247: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 248: ecs.v1.Node.AttributesEntry
+	nil,                            // 249: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 250: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 251: ecs.v1.Pool.AttributesEntry
+	nil,                            // 252: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 253: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 254: ecs.v1.AccessRule.ClaimsEntry
+	nil,                            // 255: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 256: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 257: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 258: ecs.v1.TriesAnswer.TriesEntry
+	nil,                            // 259: ecs.v1.Assignment.IdentityFilesEntry
+	nil,                            // 260: ecs.v1.IdentityFiles.FilesEntry
+	(*ImageManifest_Layer)(nil),    // 261: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -22625,18 +22717,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	243, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	244, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	15,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	14,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	175, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	176, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	13,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	6,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	7,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	160, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
+	161, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
 	5,   // 16: ecs.v1.Spec.datasets:type_name -> ecs.v1.DatasetMount
-	244, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	245, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	246, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	245, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	246, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	247, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	10,  // 20: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	18,  // 21: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
 	24,  // 22: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
@@ -22647,7 +22739,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	21,  // 27: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	20,  // 28: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	23,  // 29: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	247, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	248, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	27,  // 31: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	29,  // 32: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	31,  // 33: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -22660,278 +22752,279 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	51,  // 40: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
 	52,  // 41: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
 	53,  // 42: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
-	54,  // 43: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
-	55,  // 44: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	74,  // 45: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	76,  // 46: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	77,  // 47: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	91,  // 48: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	92,  // 49: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	97,  // 50: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	98,  // 51: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	99,  // 52: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	79,  // 53: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	100, // 54: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	101, // 55: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	102, // 56: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	129, // 57: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
-	30,  // 58: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	93,  // 59: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	67,  // 60: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	68,  // 61: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	70,  // 62: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	73,  // 63: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
-	41,  // 64: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	81,  // 65: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	82,  // 66: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	83,  // 67: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	86,  // 68: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	88,  // 69: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	61,  // 70: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
-	62,  // 71: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	219, // 72: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	219, // 73: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	223, // 74: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	224, // 75: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	224, // 76: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	231, // 77: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
-	43,  // 78: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
-	44,  // 79: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
-	45,  // 80: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
-	46,  // 81: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
-	44,  // 82: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
-	49,  // 83: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
-	39,  // 84: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
-	40,  // 85: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	226, // 86: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	228, // 87: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	229, // 88: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	230, // 89: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
-	42,  // 90: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	220, // 91: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	220, // 92: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	221, // 93: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
-	11,  // 94: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	122, // 95: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	124, // 96: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
-	47,  // 97: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
-	48,  // 98: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	94,  // 99: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	95,  // 100: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	96,  // 101: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	123, // 102: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
-	71,  // 103: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
-	72,  // 104: ecs.v1.Command.release_items:type_name -> ecs.v1.ReleaseItems
-	58,  // 105: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
-	84,  // 106: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
-	163, // 107: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
-	106, // 108: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
-	108, // 109: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
-	0,   // 110: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	26,  // 111: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	33,  // 112: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	35,  // 113: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	33,  // 114: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	33,  // 115: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	19,  // 116: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	25,  // 117: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	33,  // 118: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	33,  // 119: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	7,   // 120: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	33,  // 121: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	33,  // 122: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	33,  // 123: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	33,  // 124: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	26,  // 125: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 126: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	16,  // 127: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 128: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	119, // 129: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	57,  // 130: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
-	57,  // 131: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
-	59,  // 132: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	59,  // 133: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	59,  // 134: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	65,  // 135: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	248, // 136: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	56,  // 137: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	63,  // 138: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	69,  // 139: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	75,  // 140: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	78,  // 141: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	80,  // 142: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	249, // 143: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	12,  // 144: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	85,  // 145: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
-	250, // 146: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
-	251, // 147: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	89,  // 148: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	252, // 149: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	106, // 150: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	106, // 151: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	111, // 152: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	113, // 153: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	103, // 154: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	103, // 155: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	103, // 156: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	109, // 157: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	107, // 158: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
-	253, // 159: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
-	110, // 160: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	110, // 161: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	110, // 162: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	110, // 163: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	110, // 164: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
-	112, // 165: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	118, // 166: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	26,  // 167: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 168: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	55,  // 169: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	106, // 170: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	111, // 171: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	113, // 172: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	126, // 173: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	104, // 174: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	105, // 175: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	56,  // 176: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	63,  // 177: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	66,  // 178: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	90,  // 179: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	60,  // 180: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	59,  // 181: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	219, // 182: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	224, // 183: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	231, // 184: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	226, // 185: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	220, // 186: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	222, // 187: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	10,  // 188: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	120, // 189: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	115, // 190: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	108, // 191: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
-	116, // 192: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	117, // 193: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	83,  // 194: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	254, // 195: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	255, // 196: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	256, // 197: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	85,  // 198: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
-	161, // 199: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
-	121, // 200: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	128, // 201: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	121, // 202: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 203: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	127, // 204: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	128, // 205: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	121, // 206: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	127, // 207: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	257, // 208: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	182, // 209: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	135, // 210: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	136, // 211: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	138, // 212: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	141, // 213: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	139, // 214: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	140, // 215: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	26,  // 216: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	33,  // 217: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	33,  // 218: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	158, // 219: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	137, // 220: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	33,  // 221: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	19,  // 222: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	25,  // 223: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	33,  // 224: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	149, // 225: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	150, // 226: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	151, // 227: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	157, // 228: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	164, // 229: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	165, // 230: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	166, // 231: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	148, // 232: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	143, // 233: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	144, // 234: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	147, // 235: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	145, // 236: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	158, // 237: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	159, // 238: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
-	33,  // 239: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	33,  // 240: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	146, // 241: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	146, // 242: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	146, // 243: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	33,  // 244: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	33,  // 245: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	55,  // 246: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	33,  // 247: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 248: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	16,  // 249: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	8,   // 250: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	57,  // 251: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
-	258, // 252: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
-	33,  // 253: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	33,  // 254: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
-	57,  // 255: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
-	33,  // 256: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	33,  // 257: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	33,  // 258: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	8,   // 259: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	33,  // 260: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
-	259, // 261: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
-	162, // 262: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
-	33,  // 263: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	33,  // 264: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	33,  // 265: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	33,  // 266: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	33,  // 267: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	174, // 268: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	175, // 269: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	29,  // 270: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	179, // 271: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 272: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	26,  // 273: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	182, // 274: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	29,  // 275: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 276: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	26,  // 277: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	182, // 278: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 279: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 280: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	189, // 281: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	182, // 282: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 283: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 284: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 285: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	182, // 286: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	204, // 287: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	33,  // 288: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	33,  // 289: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	207, // 290: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	33,  // 291: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	208, // 292: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	182, // 293: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	113, // 294: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	182, // 295: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	33,  // 296: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	225, // 297: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	225, // 298: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	227, // 299: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	227, // 300: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	260, // 301: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	33,  // 302: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	239, // 303: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	33,  // 304: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	20,  // 305: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	9,   // 306: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	87,  // 307: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	89,  // 308: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	132, // 309: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	310, // [310:310] is the sub-list for method output_type
-	310, // [310:310] is the sub-list for method input_type
-	310, // [310:310] is the sub-list for extension type_name
-	310, // [310:310] is the sub-list for extension extendee
-	0,   // [0:310] is the sub-list for field type_name
+	55,  // 43: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
+	54,  // 44: ecs.v1.Command.note_read:type_name -> ecs.v1.NoteRead
+	56,  // 45: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
+	75,  // 46: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	77,  // 47: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	78,  // 48: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	92,  // 49: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	93,  // 50: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	98,  // 51: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	99,  // 52: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	100, // 53: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	80,  // 54: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	101, // 55: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	102, // 56: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	103, // 57: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	130, // 58: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	30,  // 59: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
+	94,  // 60: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	68,  // 61: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	69,  // 62: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	71,  // 63: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	74,  // 64: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	41,  // 65: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
+	82,  // 66: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	83,  // 67: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	84,  // 68: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	87,  // 69: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	89,  // 70: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	62,  // 71: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	63,  // 72: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	220, // 73: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	220, // 74: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	224, // 75: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	225, // 76: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	225, // 77: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	232, // 78: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	43,  // 79: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
+	44,  // 80: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
+	45,  // 81: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
+	46,  // 82: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
+	44,  // 83: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
+	49,  // 84: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
+	39,  // 85: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
+	40,  // 86: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
+	227, // 87: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	229, // 88: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	230, // 89: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	231, // 90: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	42,  // 91: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
+	221, // 92: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	221, // 93: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	222, // 94: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	11,  // 95: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
+	123, // 96: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	125, // 97: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	47,  // 98: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
+	48,  // 99: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
+	95,  // 100: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	96,  // 101: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	97,  // 102: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	124, // 103: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	72,  // 104: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
+	73,  // 105: ecs.v1.Command.release_items:type_name -> ecs.v1.ReleaseItems
+	59,  // 106: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
+	85,  // 107: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
+	164, // 108: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
+	107, // 109: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
+	109, // 110: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
+	0,   // 111: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	26,  // 112: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	33,  // 113: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	35,  // 114: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	33,  // 115: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	33,  // 116: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	19,  // 117: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	25,  // 118: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	33,  // 119: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	33,  // 120: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	7,   // 121: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	33,  // 122: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	33,  // 123: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	33,  // 124: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	33,  // 125: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	26,  // 126: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 127: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	16,  // 128: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 129: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	120, // 130: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	58,  // 131: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
+	58,  // 132: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
+	60,  // 133: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	60,  // 134: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	60,  // 135: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	66,  // 136: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	249, // 137: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	57,  // 138: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	64,  // 139: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	70,  // 140: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	76,  // 141: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	79,  // 142: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	81,  // 143: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	250, // 144: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	12,  // 145: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	86,  // 146: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
+	251, // 147: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
+	252, // 148: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	90,  // 149: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	253, // 150: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	107, // 151: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	107, // 152: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	112, // 153: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	114, // 154: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	104, // 155: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	104, // 156: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	104, // 157: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	110, // 158: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	108, // 159: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
+	254, // 160: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
+	111, // 161: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	111, // 162: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	111, // 163: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	111, // 164: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	111, // 165: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
+	113, // 166: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	119, // 167: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	26,  // 168: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 169: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	56,  // 170: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	107, // 171: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	112, // 172: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	114, // 173: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	127, // 174: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	105, // 175: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	106, // 176: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	57,  // 177: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	64,  // 178: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	67,  // 179: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	91,  // 180: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	61,  // 181: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	60,  // 182: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	220, // 183: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	225, // 184: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	232, // 185: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	227, // 186: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	221, // 187: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	223, // 188: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	10,  // 189: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	121, // 190: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	116, // 191: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	109, // 192: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
+	117, // 193: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	118, // 194: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	84,  // 195: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	255, // 196: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	256, // 197: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	257, // 198: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	86,  // 199: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
+	162, // 200: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
+	122, // 201: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	129, // 202: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	122, // 203: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 204: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	128, // 205: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	129, // 206: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	122, // 207: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	128, // 208: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	258, // 209: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	183, // 210: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	136, // 211: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	137, // 212: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	139, // 213: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	142, // 214: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	140, // 215: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	141, // 216: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	26,  // 217: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	33,  // 218: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	33,  // 219: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	159, // 220: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	138, // 221: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	33,  // 222: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	19,  // 223: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	25,  // 224: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	33,  // 225: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	150, // 226: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	151, // 227: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	152, // 228: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	158, // 229: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	165, // 230: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	166, // 231: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	167, // 232: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	149, // 233: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	144, // 234: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	145, // 235: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	148, // 236: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	146, // 237: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	159, // 238: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	160, // 239: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
+	33,  // 240: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	33,  // 241: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	147, // 242: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	147, // 243: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	147, // 244: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	33,  // 245: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	33,  // 246: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	56,  // 247: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	33,  // 248: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 249: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	16,  // 250: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	8,   // 251: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	58,  // 252: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
+	259, // 253: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
+	33,  // 254: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	33,  // 255: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
+	58,  // 256: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
+	33,  // 257: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	33,  // 258: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	33,  // 259: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	8,   // 260: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	33,  // 261: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
+	260, // 262: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
+	163, // 263: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
+	33,  // 264: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	33,  // 265: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	33,  // 266: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	33,  // 267: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	33,  // 268: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	175, // 269: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	176, // 270: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	29,  // 271: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	180, // 272: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 273: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	26,  // 274: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	183, // 275: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	29,  // 276: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 277: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	26,  // 278: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	183, // 279: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 280: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 281: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	190, // 282: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	183, // 283: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 284: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 285: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 286: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	183, // 287: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	205, // 288: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	33,  // 289: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	33,  // 290: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	208, // 291: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	33,  // 292: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	209, // 293: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	183, // 294: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 295: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	183, // 296: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	33,  // 297: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	226, // 298: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	226, // 299: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	228, // 300: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	228, // 301: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	261, // 302: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	33,  // 303: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	240, // 304: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	33,  // 305: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	20,  // 306: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	9,   // 307: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	88,  // 308: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	90,  // 309: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	133, // 310: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	311, // [311:311] is the sub-list for method output_type
+	311, // [311:311] is the sub-list for method input_type
+	311, // [311:311] is the sub-list for extension type_name
+	311, // [311:311] is the sub-list for extension extendee
+	0,   // [0:311] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -22952,6 +23045,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_SetNode)(nil),
 		(*Command_Expire)(nil),
 		(*Command_Forget)(nil),
+		(*Command_NoteRead)(nil),
 		(*Command_Wish)(nil),
 		(*Command_Resume)(nil),
 		(*Command_Found)(nil),
@@ -23023,9 +23117,9 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_PutAccessRule)(nil),
 		(*Command_SetBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[71].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[109].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[114].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[72].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[110].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[115].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -23053,8 +23147,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_PersonBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[126].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[134].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[127].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[135].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -23062,8 +23156,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[135].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[142].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[136].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[143].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -23079,8 +23173,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_Hosts)(nil),
 		(*ControlMessage_Identity)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[166].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[173].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[167].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[174].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -23091,7 +23185,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   261,
+			NumMessages:   262,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
