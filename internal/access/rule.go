@@ -96,6 +96,13 @@ func Covers(key, submitter string) bool {
 	return strings.HasPrefix(submitter, key) && (submitter == key || StoredKey(submitter) == key)
 }
 
+// SameHolder reports whether two ids are those of one key, or of one person under any rules.
+func SameHolder(a, b string) bool {
+	_, first, isPerson := SplitPersonKey(a)
+	_, second, _ := SplitPersonKey(b)
+	return a == b || isPerson && FoldName(first) == FoldName(second)
+}
+
 // FoldName converts the ASCII letters of a name to lower case. It leaves other letters alone, because Unicode's
 // rules would turn look-alikes such as the Kelvin sign into ASCII letters.
 func FoldName(name string) string {

@@ -32,6 +32,7 @@ const (
 
 	CodeNothingToRetry Code = "nothing_to_retry" // the batch has not finished, or has no unsuccessful item
 	CodeNoRoom         Code = "no_room"          // too many results, batches or waiting webhooks are stored; retry later
+	CodeScheduleExists Code = "schedule_exists"  // another key has a schedule of that name
 	CodeNotRunning     Code = "not_running"      // the task has finished or is being stopped
 
 	CodeNoStore       Code = "no_object_store"

@@ -199,7 +199,9 @@ type Task struct {
 	// PauseWanted means that a caller has paused the sandbox while its machine did not respond, or that its deadline
 	// has passed during an outage. The leader retries the pause until the live attempt ends or the sandbox is resumed.
 	PauseWanted bool
-	Moves       int
+	// PauseAskedFor is the number of the last attempt that a caller has asked to pause, or 0. The pause may have failed.
+	PauseAskedFor int
+	Moves         int
 	// PauseError says why the last pause at the deadline or the last move has failed.
 	PauseError string
 	// SaveError says why the last periodic save has failed. It is empty again after a save has succeeded.

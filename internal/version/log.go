@@ -48,9 +48,10 @@ package version
 //	   data sets and GPUs of tasks and nodes, a ceiling on GPUs, and their usage (release 1.5.0)
 //	11 tasks can allow kills for memory; a batch has one digest of its image, and one retry at a time;
 //	   an item whose turn is not near gives its node back, and the leader releases held items at their batch's rate;
-//	   the runs of a schedule have its time zone;
 //	   results that were read are noted, and a new batch displaces no other;
 //	   a stopped batch can end its waiting items; a prewarm request names its key; E2B's tokens end with a login;
+//	   the runs of a schedule have its time zone; other batches of its name are not among its runs;
+//	   another key's schedule is replaced only on request; a client's clean-up keeps a paused sandbox;
 //	   a move or an automatic pause that ends processes is a rollback; an expired task names a withdrawn data set
 //
 // Those up to 10 are released, and so cannot change. A new stored field, a new command or another effect

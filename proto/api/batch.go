@@ -197,6 +197,9 @@ type Batch struct {
 	// OutdatedBecause is set if the batch was found by its name, and the schedule of that name has not started a run
 	// that was due after the batch had finished. The batch's results are then older than the caller expects.
 	OutdatedBecause string `json:"outdated_because,omitempty"`
+	// AmbiguousBecause is set if the batch was found by its name, and the caller may have meant another batch of that
+	// name, which it lists. Do not change, retry or delete the batch then, unless the user gives its ID.
+	AmbiguousBecause string `json:"ambiguous_because,omitempty"`
 	// WaitingBecause says why the next item waits, while none is running or the batch is paused.
 	WaitingBecause string `json:"waiting_because,omitempty"`
 	// LimitedBecause says why items wait while the batch makes progress. Only Client.Batch returns it, and Webhook.

@@ -46,6 +46,7 @@ const (
 	CodeUnknown       Code = "outcome_unknown"
 
 	CodeNothingToRetry Code = "nothing_to_retry"
+	CodeScheduleExists Code = "schedule_exists"
 	CodeNoRoom         Code = "no_room"
 
 	CodeNotRunning       Code = "not_running"
@@ -177,6 +178,8 @@ func Codes() []CodeInfo {
 			"The HTTP addresses of ports need a domain of their own, which an admin sets with ecsctl cluster set port_domain=NAME."},
 		{CodeNothingToRetry, http.StatusConflict, "The batch can't be retried", false,
 			"The batch or another retry of it has not finished, or all of its items have succeeded; the detail says which."},
+		{CodeScheduleExists, http.StatusConflict, "Another key has a schedule of this name", false,
+			"Nothing was changed. Choose another name, or set replace to discard that schedule's command and input."},
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,
 			"The path does not support this method; the Allow header lists the methods that it supports."},
 		{CodeKeyConflict, http.StatusConflict, "The idempotency key was used before", false,

@@ -157,7 +157,7 @@ func (s *Sandbox) Fork(ctx context.Context, r ForkRequest) ([]*Sandbox, error) {
 	}
 	copies := make([]*Sandbox, len(forks.Tasks))
 	for i := range copies {
-		copies[i] = &Sandbox{client: s.client, id: forks.Tasks[i].ID, user: s.user}
+		copies[i] = &Sandbox{client: s.client, id: forks.Tasks[i].ID, user: s.user, opened: true}
 	}
 	if forks.Refused != nil {
 		return copies, forks.Refused

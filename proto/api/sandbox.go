@@ -20,6 +20,7 @@ import (
 type Sandbox struct {
 	client   *Client
 	id, user string
+	opened   bool // by OpenSandbox or Fork, and not found by its id
 }
 
 // Sandbox returns the Sandbox of a task. It makes no request.
@@ -37,7 +38,7 @@ func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, erro
 	if err != nil {
 		return nil, err
 	}
-	s := c.Sandbox(t.ID)
+	s := &Sandbox{client: c, id: t.ID, opened: true}
 	if _, err := s.Commands(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWithin)
 		defer cancel()
@@ -53,8 +54,20 @@ func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, erro
 // ID returns the id of the task.
 func (s *Sandbox) ID() string { return s.id }
 
-// Close cancels the task, and kills its processes at once.
+// Close ends the sandbox and deletes its files, unless it is paused or being paused. It is therefore safe to defer.
+// If Client.Sandbox has returned s, Close also keeps a sandbox that was paused on request and then resumed, and pauses
+// it again.
 func (s *Sandbox) Close(ctx context.Context) error {
+	keep := KeepResumed
+	if s.opened {
+		keep = KeepPaused
+	}
+	_, err := s.client.CleanUp(ctx, s.id, keep)
+	return err
+}
+
+// Kill ends the sandbox at once and deletes its files, even if it is paused.
+func (s *Sandbox) Kill(ctx context.Context) error {
 	_, err := s.client.Stop(ctx, s.id, 0)
 	return err
 }

@@ -13,7 +13,11 @@ import (
 
 // As returns a Sandbox whose file calls have the rights of another user than the task's: a name or
 // a uid, optionally with ":group". Commands name their user in ExecRequest.
-func (s *Sandbox) As(user string) *Sandbox { return &Sandbox{client: s.client, id: s.id, user: user} }
+func (s *Sandbox) As(user string) *Sandbox {
+	other := *s
+	other.user = user
+	return &other
+}
 
 // place returns the query that names a file.
 func (s *Sandbox) place(path string) url.Values {

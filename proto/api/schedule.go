@@ -16,7 +16,7 @@ type Timing struct {
 	Cron string `json:"cron"`
 	// TimeZone is a name such as "Europe/Berlin". The programs run in it too. The default is UTC.
 	TimeZone string `json:"time_zone,omitempty"`
-	// Overlap starts a run even while a batch with the schedule's name is unfinished. By default, that run is skipped.
+	// Overlap starts a run even while an earlier run or its retry is unfinished. By default, that run is skipped.
 	Overlap bool `json:"overlap,omitempty"`
 }
 
@@ -25,6 +25,9 @@ type Timing struct {
 type ScheduleRequest struct {
 	Timing
 	BatchRequest
+	// Replace allows the request to replace a schedule that runs with another key of the team. Without it, such a
+	// request fails with CodeScheduleExists. The caller's own schedule is always replaced.
+	Replace bool `json:"replace,omitempty"`
 }
 
 // Schedule is a stored batch or task that the cluster runs at certain times. Each run is a batch with the schedule's name.

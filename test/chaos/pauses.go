@@ -82,7 +82,7 @@ func (w *pauseWork) finish(ctx context.Context, m *nemesis) (seen []check.Sandbo
 	}
 	w.each(ctx, "a last resume", (*sandboxClient).resume)
 	w.each(ctx, "the cancellation", func(s *sandboxClient, ctx context.Context) bool {
-		return s.call(ctx, callWithin, func(ctx context.Context, c *api.Client) error { return c.Sandbox(s.box.ID).Close(ctx) })
+		return s.call(ctx, callWithin, func(ctx context.Context, c *api.Client) error { return c.Sandbox(s.box.ID).Kill(ctx) })
 	})
 	for _, s := range w.clients {
 		seen = append(append(seen, s.ended...), s.box)

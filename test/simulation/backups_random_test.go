@@ -148,7 +148,7 @@ func pushPauseAndDelete(ctx context.Context, client *api.Client, rng *rand.Rand)
 		case kind == 8:
 			_, _ = boxes[i].Resume(ctx, 0)
 		default:
-			_ = boxes[i].Close(ctx)
+			_ = boxes[i].Kill(ctx)
 			boxes = slices.Delete(boxes, i, i+1)
 		}
 	}

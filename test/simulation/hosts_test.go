@@ -141,7 +141,7 @@ func TestResumesForksAndMovesUseTheNewestList(t *testing.T) {
 		c.must(err, <-changed)
 		c.awaitState(id, task.Running)
 		c.wantOnlyHost(id, newHost)
-		c.must(box.Close(ctx), forks[0].Close(ctx))
+		c.must(box.Kill(ctx), forks[0].Kill(ctx))
 	})
 }
 

@@ -81,6 +81,6 @@ func TestAPausedSandboxResumesAfterARestoreOnAnotherMachine(t *testing.T) {
 		if c.must(err); got.Node == first {
 			c.T.Errorf("got %+v", got)
 		}
-		c.must(box.Close(ctx))
+		c.must(box.Kill(ctx))
 	})
 }

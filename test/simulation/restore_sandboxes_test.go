@@ -63,7 +63,7 @@ func TestARestoreKeepsTheSandboxesThatStillRun(t *testing.T) {
 			c.must(err)
 			backup := c.Leader().Backup()
 
-			c.must(closed.Close(ctx))
+			c.must(closed.Kill(ctx))
 			_, err = client.Sandbox(boxes["extended"]).Resume(ctx, 3*time.Hour)
 			c.must(err)
 			_, err = c.Leader().Drain(c.Agents[0].ID())
@@ -155,7 +155,7 @@ func TestACopyResumesPausedSandboxesOnlyOnRequest(t *testing.T) {
 		}
 		_, err = box.Pause(ctx)
 		c.must(err)
-		c.must(box.Close(ctx))
+		c.must(box.Kill(ctx))
 		time.Sleep(time.Minute)
 		for _, name := range objects {
 			if !slices.Contains(c.store.Names(), name) {

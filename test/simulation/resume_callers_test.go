@@ -69,7 +69,7 @@ func TestACallWithdrawsOnlyItsOwnResume(t *testing.T) {
 		want(api.StatePending, "while one of two callers still waits")
 		second()
 		want(api.StatePaused, "after both callers have given up")
-		c.must(box.Close(ctx))
+		c.must(box.Kill(ctx))
 	})
 }
 
@@ -94,7 +94,7 @@ func TestASharedResumeGetsTheLatestDeadlineOfItsCallers(t *testing.T) {
 				Command: simulation.Script("sleep", "4m").Command})
 			c.Until(time.Minute, "the program runs", func() bool { return c.get(program).State == api.StateRunning })
 			defer calls()()
-			c.must(c.Client.As("user").Sandbox(program).Close(ctx))
+			c.must(c.Client.As("user").Sandbox(program).Kill(ctx))
 			time.Sleep(5 * time.Second)
 			if got := c.get(box.ID()); got.State != api.StateRunning || time.Until(got.Deadline) < 50*time.Minute {
 				c.T.Errorf("%s: the sandbox is %s for %v", when, got.Status(), time.Until(got.Deadline))
@@ -113,6 +113,6 @@ func TestASharedResumeGetsTheLatestDeadlineOfItsCallers(t *testing.T) {
 			resume(api.ResumeRequest{DeadlineIn: oneMinute})
 			return c.connectE2B(node, box, long)
 		})
-		c.must(box.Close(ctx))
+		c.must(box.Kill(ctx))
 	})
 }

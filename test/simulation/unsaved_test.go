@@ -84,7 +84,7 @@ func TestAPauseDuringTheLeaseOfALostMachineKeepsTheLastSave(t *testing.T) {
 					if _, err := box.Stat(ctx, "/"); !errors.Is(err, &api.Problem{Code: api.CodeRolledBack}) {
 						c.T.Errorf("the first call after the resume: got %v", err)
 					}
-					c.must(box.Close(ctx))
+					c.must(box.Kill(ctx))
 				}
 			})
 		})
@@ -125,7 +125,7 @@ func TestAPauseKeepsASandboxThatWasResumedOnASilentMachine(t *testing.T) {
 			c.T.Errorf("got %+v", got)
 		}
 		c.Net.HealAll()
-		c.must(box.Close(ctx))
+		c.must(box.Kill(ctx))
 	})
 }
 

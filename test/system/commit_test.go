@@ -50,7 +50,7 @@ func (c *cluster) commitsInARow(t *testing.T) {
 		want := b.sh(t, images.MutateTree(1000+i, 40)+" && "+images.ListTree+" >/dev/shm/tree && cat /dev/shm/tree")
 		image := b.commit(t, "tree")
 		b.sh(t, images.ListTree+" | cmp - /dev/shm/tree") // the sandbox goes on unchanged
-		if err := b.Close(t.Context()); err != nil {
+		if err := b.Kill(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		b = c.openBox(t, api.TaskRequest{Image: image.Name, Capabilities: "docker"})

@@ -109,7 +109,7 @@ func TestADrillLeavesTheLiveClusterAlone(t *testing.T) {
 	inCopy.resume(t)
 	inCopy.sh(t, "grep -x original /tmp/f && echo copy >/tmp/f")
 	inCopy.pause(t)
-	if err := inCopy.Close(ctx); err != nil {
+	if err := inCopy.Kill(ctx); err != nil {
 		t.Error(err)
 	}
 	paused.resume(t)

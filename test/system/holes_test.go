@@ -86,7 +86,7 @@ func (c *cluster) checkHugeHoles(t *testing.T, node, other string) {
 		t.Fatal(err)
 	}
 	check("in a fork", box{Sandbox: forks[0]}, want)
-	if err := forks[0].Close(t.Context()); err != nil {
+	if err := forks[0].Kill(t.Context()); err != nil {
 		t.Error(err)
 	}
 	image := b.commitSmall(t, "holes-"+node)

@@ -44,7 +44,7 @@ func TestIdentityTokens(t *testing.T) {
 	b := s.sandboxThroughFaults(t)
 	t.Run("fork and commit", func(t *testing.T) { s.forkAndCommit(t, b) })
 	t.Run("stored files", s.storedFiles)
-	if err := b.Close(t.Context()); err != nil {
+	if err := b.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("other runtime", s.otherRuntime)
@@ -151,7 +151,7 @@ func (s identityStage) forkAndCommit(t *testing.T, b box) {
 	if got := s.claims(t, fork); got.Task != fork.ID() {
 		t.Errorf("the fork %s has a token of %s", fork.ID(), got.Task)
 	}
-	if err := fork.Close(t.Context()); err != nil {
+	if err := fork.Kill(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if _, err := b.Commit(t.Context(), "committed"); err != nil {

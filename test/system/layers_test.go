@@ -65,7 +65,7 @@ func TestLayers(t *testing.T) {
 						t.Errorf("%s has fetched %d bytes for a sandbox of %s (%v)", node, c.lastFetch(t, node), image, err)
 					}
 				}
-				b.Close(t.Context())
+				b.Kill(t.Context())
 			}
 		}
 	})
@@ -74,7 +74,7 @@ func TestLayers(t *testing.T) {
 		runOnHost(t, `id=$(docker create $1 true); docker export $id | docker import - $2; docker rm $id`, harness.Busybox, local)
 		b := c.idleOn(t, "a2", local)
 		saved := b.commit(t, "borrowed").Name
-		b.Close(t.Context())
+		b.Kill(t.Context())
 		c.prints(t, "run", "--constraint", "node.name==a2", saved, "true")
 		harness.Within(t, time.Minute, "the local image can be removed", func() bool {
 			return exec.Command("sh", "-c", `docker rm -f $(docker ps -aq --filter ancestor=$0); docker rmi $0`, local).Run() == nil
@@ -92,12 +92,12 @@ func (c *cluster) idleOn(t *testing.T, node, image string) box {
 // on the other nodes, which get the layers as the first has packed them again.
 func (c *cluster) sameTreeAsDocker(t *testing.T, image string) *api.StoredImage {
 	b := c.idleOn(t, "a1", image)
-	defer b.Close(t.Context())
+	defer b.Kill(t.Context())
 	trees, saved := map[string]string{"a1": c.prints(t, "exec", b.ID(), "/prog", "tree")}, b.commit(t, "random")
 	for _, node := range []string{"a2", "a3"} {
 		other := c.idleOn(t, node, saved.Name)
 		trees[node] = c.prints(t, "exec", other.ID(), "/prog", "tree")
-		other.Close(t.Context())
+		other.Kill(t.Context())
 	}
 	want := runOnHost(t, `docker pull -q $1 >/dev/null; docker run --rm --network none $1 /prog tree; docker rmi $1 >/dev/null`, image)
 	for node, got := range trees {

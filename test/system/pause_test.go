@@ -97,7 +97,7 @@ func (c *cluster) forksAreIndependent(t *testing.T) {
 			if got := (box{Sandbox: fork}).sh(t, "echo $(id -u) $TOKEN $(cat f); echo fork >>f"); got != "1000 secret "+want+"\n" {
 				t.Errorf("a fork has %q, want %q", got, want)
 			}
-			if err := fork.Close(t.Context()); err != nil {
+			if err := fork.Kill(t.Context()); err != nil {
 				t.Error(err)
 			}
 		}

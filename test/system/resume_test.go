@@ -75,7 +75,7 @@ func (b box) replaceByFork(t *testing.T) box {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Close(t.Context()); err != nil {
+	if err := b.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return box{forks[0], b.client}
@@ -128,7 +128,7 @@ func (c resumes) randomOperations(t *testing.T) {
 		}
 		// The next pair of sandboxes has hard links in its image.
 		request.Image = reference.commit(t, fmt.Sprint("linked", seed)).Name
-		if err := cmp.Or(reference.Close(t.Context()), subject.Close(t.Context())); err != nil {
+		if err := cmp.Or(reference.Kill(t.Context()), subject.Kill(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -60,7 +60,7 @@ func TestAKeyWithoutATeamKeepsAllThatItOwns(t *testing.T) {
 	if got := b.sh(t, "cat /note"); !strings.Contains(got, "kept-file") {
 		t.Errorf("the resumed sandbox has %q", got)
 	}
-	if err := b.Close(t.Context()); err != nil {
+	if err := b.Kill(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

@@ -69,7 +69,7 @@ func (c *cluster) setuidBitsAreSaved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer forks[0].Close(t.Context())
+	defer forks[0].Kill(t.Context())
 	committed := c.openBox(t, api.TaskRequest{Image: b.commit(t, "marked").Name, User: "user", AllowSetuid: true, Network: "egress"})
 	b.resume(t)
 	for name, b := range map[string]box{"pause": b, "fork": {Sandbox: forks[0]}, "commit": committed} {

@@ -69,6 +69,7 @@ type Task struct {
 	ReadAt         int64     `protobuf:"varint,520,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`                              // since log version 11
 	ResumeTickets  []uint64  `protobuf:"fixed64,320,rep,packed,name=resume_tickets,json=resumeTickets,proto3" json:"resume_tickets,omitempty"` // since log version 10
 	PauseWanted    bool      `protobuf:"varint,321,opt,name=pause_wanted,json=pauseWanted,proto3" json:"pause_wanted,omitempty"`               // since log version 10
+	PauseAskedFor  int32     `protobuf:"varint,470,opt,name=pause_asked_for,json=pauseAskedFor,proto3" json:"pause_asked_for,omitempty"`       // since log version 11
 	HeldSince      int64     `protobuf:"varint,70,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`                      // since log version 10; see task.Hold
 	ReleasedAt     int64     `protobuf:"varint,71,opt,name=released_at,json=releasedAt,proto3" json:"released_at,omitempty"`                   // since log version 10
 	HeldFor        int64     `protobuf:"varint,72,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`                            // since log version 10
@@ -377,6 +378,13 @@ func (x *Task) GetPauseWanted() bool {
 		return x.PauseWanted
 	}
 	return false
+}
+
+func (x *Task) GetPauseAskedFor() int32 {
+	if x != nil {
+		return x.PauseAskedFor
+	}
+	return 0
 }
 
 func (x *Task) GetHeldSince() int64 {
@@ -3542,6 +3550,8 @@ type Command struct {
 	//	*Command_SettleRun
 	//	*Command_WithdrawResume
 	//	*Command_KeepLastSave
+	//	*Command_NotePauseAsked
+	//	*Command_CleanUp
 	//	*Command_RotateKey
 	//	*Command_ExpireKeys
 	//	*Command_NoteKeyUse
@@ -4244,6 +4254,24 @@ func (x *Command) GetKeepLastSave() *KeepLastSave {
 	return nil
 }
 
+func (x *Command) GetNotePauseAsked() *NotePauseAsked {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_NotePauseAsked); ok {
+			return x.NotePauseAsked
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCleanUp() *CleanUp {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CleanUp); ok {
+			return x.CleanUp
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRotateKey() *RotateKey {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_RotateKey); ok {
@@ -4638,6 +4666,14 @@ type Command_KeepLastSave struct {
 	KeepLastSave *KeepLastSave `protobuf:"bytes,321,opt,name=keep_last_save,json=keepLastSave,proto3,oneof"` // since log version 10
 }
 
+type Command_NotePauseAsked struct {
+	NotePauseAsked *NotePauseAsked `protobuf:"bytes,470,opt,name=note_pause_asked,json=notePauseAsked,proto3,oneof"` // since log version 11
+}
+
+type Command_CleanUp struct {
+	CleanUp *CleanUp `protobuf:"bytes,471,opt,name=clean_up,json=cleanUp,proto3,oneof"` // since log version 11
+}
+
 type Command_RotateKey struct {
 	RotateKey *RotateKey `protobuf:"bytes,330,opt,name=rotate_key,json=rotateKey,proto3,oneof"` // since log version 10
 }
@@ -4823,6 +4859,10 @@ func (*Command_SettleRun) isCommand_Kind() {}
 func (*Command_WithdrawResume) isCommand_Kind() {}
 
 func (*Command_KeepLastSave) isCommand_Kind() {}
+
+func (*Command_NotePauseAsked) isCommand_Kind() {}
+
+func (*Command_CleanUp) isCommand_Kind() {}
 
 func (*Command_RotateKey) isCommand_Kind() {}
 
@@ -6092,6 +6132,120 @@ func (x *KeepLastSave) GetPauseLater() bool {
 	return false
 }
 
+// NotePauseAsked records that a caller has asked to pause a sandbox. Since log version 11.
+type NotePauseAsked struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NotePauseAsked) Reset() {
+	*x = NotePauseAsked{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NotePauseAsked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NotePauseAsked) ProtoMessage() {}
+
+func (x *NotePauseAsked) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NotePauseAsked.ProtoReflect.Descriptor instead.
+func (*NotePauseAsked) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *NotePauseAsked) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+// CleanUp cancels a task, unless that would delete the files of a paused sandbox. Since log version 11.
+type CleanUp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Grace         int64                  `protobuf:"varint,3,opt,name=grace,proto3" json:"grace,omitempty"` // as in Stop
+	KeepResumed   bool                   `protobuf:"varint,4,opt,name=keep_resumed,json=keepResumed,proto3" json:"keep_resumed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CleanUp) Reset() {
+	*x = CleanUp{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CleanUp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CleanUp) ProtoMessage() {}
+
+func (x *CleanUp) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CleanUp.ProtoReflect.Descriptor instead.
+func (*CleanUp) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *CleanUp) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *CleanUp) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *CleanUp) GetGrace() int64 {
+	if x != nil {
+		return x.Grace
+	}
+	return 0
+}
+
+func (x *CleanUp) GetKeepResumed() bool {
+	if x != nil {
+		return x.KeepResumed
+	}
+	return false
+}
+
 // NoteRollbackTold records that a caller is being told of a sandbox's rollback.
 type NoteRollbackTold struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6103,7 +6257,7 @@ type NoteRollbackTold struct {
 
 func (x *NoteRollbackTold) Reset() {
 	*x = NoteRollbackTold{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6115,7 +6269,7 @@ func (x *NoteRollbackTold) String() string {
 func (*NoteRollbackTold) ProtoMessage() {}
 
 func (x *NoteRollbackTold) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6128,7 +6282,7 @@ func (x *NoteRollbackTold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRollbackTold.ProtoReflect.Descriptor instead.
 func (*NoteRollbackTold) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NoteRollbackTold) GetTask() string {
@@ -6158,7 +6312,7 @@ type LoseNode struct {
 
 func (x *LoseNode) Reset() {
 	*x = LoseNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6170,7 +6324,7 @@ func (x *LoseNode) String() string {
 func (*LoseNode) ProtoMessage() {}
 
 func (x *LoseNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6183,7 +6337,7 @@ func (x *LoseNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseNode.ProtoReflect.Descriptor instead.
 func (*LoseNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LoseNode) GetNode() string {
@@ -6225,7 +6379,7 @@ type LoseAttempt struct {
 
 func (x *LoseAttempt) Reset() {
 	*x = LoseAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6237,7 +6391,7 @@ func (x *LoseAttempt) String() string {
 func (*LoseAttempt) ProtoMessage() {}
 
 func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6250,7 +6404,7 @@ func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseAttempt.ProtoReflect.Descriptor instead.
 func (*LoseAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LoseAttempt) GetToken() *Token {
@@ -6284,7 +6438,7 @@ type SetNode struct {
 
 func (x *SetNode) Reset() {
 	*x = SetNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6296,7 +6450,7 @@ func (x *SetNode) String() string {
 func (*SetNode) ProtoMessage() {}
 
 func (x *SetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6309,7 +6463,7 @@ func (x *SetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNode.ProtoReflect.Descriptor instead.
 func (*SetNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetNode) GetNode() string {
@@ -6381,7 +6535,7 @@ type Expire struct {
 
 func (x *Expire) Reset() {
 	*x = Expire{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6393,7 +6547,7 @@ func (x *Expire) String() string {
 func (*Expire) ProtoMessage() {}
 
 func (x *Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6406,7 +6560,7 @@ func (x *Expire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expire.ProtoReflect.Descriptor instead.
 func (*Expire) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Expire) GetTasks() []string {
@@ -6440,7 +6594,7 @@ type NoteRead struct {
 
 func (x *NoteRead) Reset() {
 	*x = NoteRead{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6452,7 +6606,7 @@ func (x *NoteRead) String() string {
 func (*NoteRead) ProtoMessage() {}
 
 func (x *NoteRead) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6465,7 +6619,7 @@ func (x *NoteRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRead.ProtoReflect.Descriptor instead.
 func (*NoteRead) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NoteRead) GetTasks() []string {
@@ -6486,7 +6640,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6498,7 +6652,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6511,7 +6665,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Forget) GetTasks() []string {
@@ -6547,7 +6701,7 @@ type Wish struct {
 
 func (x *Wish) Reset() {
 	*x = Wish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6559,7 +6713,7 @@ func (x *Wish) String() string {
 func (*Wish) ProtoMessage() {}
 
 func (x *Wish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6572,7 +6726,7 @@ func (x *Wish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wish.ProtoReflect.Descriptor instead.
 func (*Wish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Wish) GetSpec() *Spec {
@@ -6651,6 +6805,7 @@ type Batch struct {
 	PatternArgs   []string  `protobuf:"bytes,60,rep,name=pattern_args,json=patternArgs,proto3" json:"pattern_args,omitempty"`
 	PatternEnv    []string  `protobuf:"bytes,61,rep,name=pattern_env,json=patternEnv,proto3" json:"pattern_env,omitempty"`
 	Paused        bool      `protobuf:"varint,70,opt,name=paused,proto3" json:"paused,omitempty"`                          // since log version 10
+	Unscheduled   bool      `protobuf:"varint,470,opt,name=unscheduled,proto3" json:"unscheduled,omitempty"`               // since log version 11
 	CatchUpAt     int64     `protobuf:"varint,50,opt,name=catch_up_at,json=catchUpAt,proto3" json:"catch_up_at,omitempty"` // since log version 10
 	MissedAt      int64     `protobuf:"varint,51,opt,name=missed_at,json=missedAt,proto3" json:"missed_at,omitempty"`      // since log version 10
 	ImagePin      *ImagePin `protobuf:"bytes,80,opt,name=image_pin,json=imagePin,proto3" json:"image_pin,omitempty"`       // since log version 11
@@ -6661,7 +6816,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6673,7 +6828,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6686,7 +6841,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Batch) GetTemplate() *Task {
@@ -6892,6 +7047,13 @@ func (x *Batch) GetPaused() bool {
 	return false
 }
 
+func (x *Batch) GetUnscheduled() bool {
+	if x != nil {
+		return x.Unscheduled
+	}
+	return false
+}
+
 func (x *Batch) GetCatchUpAt() int64 {
 	if x != nil {
 		return x.CatchUpAt
@@ -6930,7 +7092,7 @@ type ImagePin struct {
 
 func (x *ImagePin) Reset() {
 	*x = ImagePin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6942,7 +7104,7 @@ func (x *ImagePin) String() string {
 func (*ImagePin) ProtoMessage() {}
 
 func (x *ImagePin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6955,7 +7117,7 @@ func (x *ImagePin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePin.ProtoReflect.Descriptor instead.
 func (*ImagePin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ImagePin) GetDigest() string {
@@ -6982,7 +7144,7 @@ type PinImage struct {
 
 func (x *PinImage) Reset() {
 	*x = PinImage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6994,7 +7156,7 @@ func (x *PinImage) String() string {
 func (*PinImage) ProtoMessage() {}
 
 func (x *PinImage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7007,7 +7169,7 @@ func (x *PinImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinImage.ProtoReflect.Descriptor instead.
 func (*PinImage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PinImage) GetBatch() string {
@@ -7037,7 +7199,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7049,7 +7211,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7062,7 +7224,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Bundle) GetName() string {
@@ -7107,7 +7269,7 @@ type MovedResults struct {
 
 func (x *MovedResults) Reset() {
 	*x = MovedResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7119,7 +7281,7 @@ func (x *MovedResults) String() string {
 func (*MovedResults) ProtoMessage() {}
 
 func (x *MovedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7132,7 +7294,7 @@ func (x *MovedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedResults.ProtoReflect.Descriptor instead.
 func (*MovedResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MovedResults) GetBundle() *Bundle {
@@ -7189,7 +7351,7 @@ type MoveResults struct {
 
 func (x *MoveResults) Reset() {
 	*x = MoveResults{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7201,7 +7363,7 @@ func (x *MoveResults) String() string {
 func (*MoveResults) ProtoMessage() {}
 
 func (x *MoveResults) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7214,7 +7376,7 @@ func (x *MoveResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResults.ProtoReflect.Descriptor instead.
 func (*MoveResults) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MoveResults) GetBatch() string {
@@ -7255,7 +7417,7 @@ type NoteItemFiles struct {
 
 func (x *NoteItemFiles) Reset() {
 	*x = NoteItemFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7267,7 +7429,7 @@ func (x *NoteItemFiles) String() string {
 func (*NoteItemFiles) ProtoMessage() {}
 
 func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7280,7 +7442,7 @@ func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteItemFiles.ProtoReflect.Descriptor instead.
 func (*NoteItemFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NoteItemFiles) GetBatch() string {
@@ -7307,7 +7469,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7319,7 +7481,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7332,7 +7494,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -7358,7 +7520,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7370,7 +7532,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7383,7 +7545,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -7411,7 +7573,7 @@ type BatchItem struct {
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7423,7 +7585,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7436,7 +7598,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -7518,7 +7680,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7530,7 +7692,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7543,7 +7705,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -7566,7 +7728,7 @@ type StoreBatch struct {
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +7740,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +7753,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -7640,7 +7802,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7652,7 +7814,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7665,7 +7827,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -7702,7 +7864,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7714,7 +7876,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7727,7 +7889,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -7777,7 +7939,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7789,7 +7951,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7802,7 +7964,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -7846,7 +8008,7 @@ type UpdateBatch struct {
 
 func (x *UpdateBatch) Reset() {
 	*x = UpdateBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7858,7 +8020,7 @@ func (x *UpdateBatch) String() string {
 func (*UpdateBatch) ProtoMessage() {}
 
 func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7871,7 +8033,7 @@ func (x *UpdateBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBatch.ProtoReflect.Descriptor instead.
 func (*UpdateBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *UpdateBatch) GetBatch() string {
@@ -7913,7 +8075,7 @@ type ReleaseItems struct {
 
 func (x *ReleaseItems) Reset() {
 	*x = ReleaseItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7925,7 +8087,7 @@ func (x *ReleaseItems) String() string {
 func (*ReleaseItems) ProtoMessage() {}
 
 func (x *ReleaseItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7938,7 +8100,7 @@ func (x *ReleaseItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseItems.ProtoReflect.Descriptor instead.
 func (*ReleaseItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReleaseItems) GetBatch() string {
@@ -7964,7 +8126,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7976,7 +8138,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7989,7 +8151,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -8012,7 +8174,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8024,7 +8186,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8037,7 +8199,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -8065,7 +8227,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8077,7 +8239,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8090,7 +8252,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Waited) GetTask() string {
@@ -8117,7 +8279,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8129,7 +8291,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8142,7 +8304,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Found) GetCluster() string {
@@ -8163,7 +8325,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8175,7 +8337,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8188,7 +8350,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -8208,7 +8370,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8220,7 +8382,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8233,7 +8395,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -8261,7 +8423,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8435,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8448,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -8309,7 +8471,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8321,7 +8483,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8334,7 +8496,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -8385,7 +8547,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8397,7 +8559,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8410,7 +8572,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -8446,7 +8608,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8458,7 +8620,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8471,7 +8633,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -8499,7 +8661,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8511,7 +8673,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8524,7 +8686,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -8550,7 +8712,7 @@ type SetPools struct {
 
 func (x *SetPools) Reset() {
 	*x = SetPools{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8562,7 +8724,7 @@ func (x *SetPools) String() string {
 func (*SetPools) ProtoMessage() {}
 
 func (x *SetPools) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8575,7 +8737,7 @@ func (x *SetPools) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPools.ProtoReflect.Descriptor instead.
 func (*SetPools) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SetPools) GetPools() []*Pool {
@@ -8616,7 +8778,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8628,7 +8790,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8641,7 +8803,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Pool) GetName() string {
@@ -8810,7 +8972,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8822,7 +8984,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8835,7 +8997,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -8871,7 +9033,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8883,7 +9045,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8896,7 +9058,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Setting) GetValue() string {
@@ -8932,7 +9094,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8944,7 +9106,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8957,7 +9119,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -8994,7 +9156,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9006,7 +9168,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9019,7 +9181,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -9070,7 +9232,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9082,7 +9244,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9095,7 +9257,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -9179,7 +9341,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9191,7 +9353,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9204,7 +9366,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -9233,7 +9395,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9245,7 +9407,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9258,7 +9420,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -9293,7 +9455,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9305,7 +9467,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9318,7 +9480,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -9349,7 +9511,7 @@ type RotateKey struct {
 
 func (x *RotateKey) Reset() {
 	*x = RotateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9361,7 +9523,7 @@ func (x *RotateKey) String() string {
 func (*RotateKey) ProtoMessage() {}
 
 func (x *RotateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9374,7 +9536,7 @@ func (x *RotateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKey.ProtoReflect.Descriptor instead.
 func (*RotateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RotateKey) GetId() string {
@@ -9421,7 +9583,7 @@ type ExpireKeys struct {
 
 func (x *ExpireKeys) Reset() {
 	*x = ExpireKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9433,7 +9595,7 @@ func (x *ExpireKeys) String() string {
 func (*ExpireKeys) ProtoMessage() {}
 
 func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9446,7 +9608,7 @@ func (x *ExpireKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeys.ProtoReflect.Descriptor instead.
 func (*ExpireKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 // NoteKeyUse records that API keys were used on the day of the command.
@@ -9459,7 +9621,7 @@ type NoteKeyUse struct {
 
 func (x *NoteKeyUse) Reset() {
 	*x = NoteKeyUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9471,7 +9633,7 @@ func (x *NoteKeyUse) String() string {
 func (*NoteKeyUse) ProtoMessage() {}
 
 func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9484,7 +9646,7 @@ func (x *NoteKeyUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteKeyUse.ProtoReflect.Descriptor instead.
 func (*NoteKeyUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *NoteKeyUse) GetIds() []string {
@@ -9505,7 +9667,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9517,7 +9679,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9530,7 +9692,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -9561,7 +9723,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9573,7 +9735,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9586,7 +9748,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -9628,7 +9790,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9640,7 +9802,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9653,7 +9815,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -9678,7 +9840,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9690,7 +9852,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9703,7 +9865,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -9746,7 +9908,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9758,7 +9920,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9771,7 +9933,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -9801,7 +9963,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9813,7 +9975,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9826,7 +9988,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -9861,7 +10023,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9873,7 +10035,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9886,7 +10048,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *GossipKey) GetId() string {
@@ -9919,7 +10081,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9931,7 +10093,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9944,7 +10106,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -10007,7 +10169,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10019,7 +10181,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10032,7 +10194,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -10083,7 +10245,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10257,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10270,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *APIKey) GetId() string {
@@ -10294,7 +10456,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10306,7 +10468,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10319,7 +10481,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *AccessRule) GetIssuer() string {
@@ -10378,7 +10540,7 @@ type PersonBlock struct {
 
 func (x *PersonBlock) Reset() {
 	*x = PersonBlock{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10390,7 +10552,7 @@ func (x *PersonBlock) String() string {
 func (*PersonBlock) ProtoMessage() {}
 
 func (x *PersonBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10403,7 +10565,7 @@ func (x *PersonBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PersonBlock.ProtoReflect.Descriptor instead.
 func (*PersonBlock) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *PersonBlock) GetPerson() string {
@@ -10465,7 +10627,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10477,7 +10639,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10490,7 +10652,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -10608,7 +10770,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10620,7 +10782,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10633,7 +10795,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Names) GetNames() []string {
@@ -10666,7 +10828,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10678,7 +10840,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10691,7 +10853,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -10790,7 +10952,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10802,7 +10964,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10815,7 +10977,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -10853,7 +11015,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10865,7 +11027,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10878,7 +11040,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -10956,7 +11118,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10968,7 +11130,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10981,7 +11143,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -11397,7 +11559,7 @@ type OwnerHistory struct {
 
 func (x *OwnerHistory) Reset() {
 	*x = OwnerHistory{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11409,7 +11571,7 @@ func (x *OwnerHistory) String() string {
 func (*OwnerHistory) ProtoMessage() {}
 
 func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11422,7 +11584,7 @@ func (x *OwnerHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerHistory.ProtoReflect.Descriptor instead.
 func (*OwnerHistory) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *OwnerHistory) GetOwner() string {
@@ -11465,7 +11627,7 @@ type HistoryPeriod struct {
 
 func (x *HistoryPeriod) Reset() {
 	*x = HistoryPeriod{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11477,7 +11639,7 @@ func (x *HistoryPeriod) String() string {
 func (*HistoryPeriod) ProtoMessage() {}
 
 func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11490,7 +11652,7 @@ func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
 func (*HistoryPeriod) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *HistoryPeriod) GetStart() int64 {
@@ -11581,7 +11743,7 @@ type HistoryFailure struct {
 
 func (x *HistoryFailure) Reset() {
 	*x = HistoryFailure{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11593,7 +11755,7 @@ func (x *HistoryFailure) String() string {
 func (*HistoryFailure) ProtoMessage() {}
 
 func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11606,7 +11768,7 @@ func (x *HistoryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryFailure.ProtoReflect.Descriptor instead.
 func (*HistoryFailure) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *HistoryFailure) GetTask() string {
@@ -11675,7 +11837,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11687,7 +11849,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11700,7 +11862,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -11942,13 +12104,14 @@ type ScheduleTiming struct {
 	Overlap       bool                   `protobuf:"varint,4,opt,name=overlap,proto3" json:"overlap,omitempty"`
 	LateFirst     int64                  `protobuf:"varint,50,opt,name=late_first,json=lateFirst,proto3" json:"late_first,omitempty"` // since log version 10
 	LateLast      int64                  `protobuf:"varint,51,opt,name=late_last,json=lateLast,proto3" json:"late_last,omitempty"`    // since log version 10
+	Replace       bool                   `protobuf:"varint,60,opt,name=replace,proto3" json:"replace,omitempty"`                      // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScheduleTiming) Reset() {
 	*x = ScheduleTiming{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11960,7 +12123,7 @@ func (x *ScheduleTiming) String() string {
 func (*ScheduleTiming) ProtoMessage() {}
 
 func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11973,7 +12136,7 @@ func (x *ScheduleTiming) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleTiming.ProtoReflect.Descriptor instead.
 func (*ScheduleTiming) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ScheduleTiming) GetName() string {
@@ -12018,6 +12181,13 @@ func (x *ScheduleTiming) GetLateLast() int64 {
 	return 0
 }
 
+func (x *ScheduleTiming) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
 type Schedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Input         string                 `protobuf:"bytes,1,opt,name=input,proto3" json:"input,omitempty"` // the id of a Batch with a timing
@@ -12035,7 +12205,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12047,7 +12217,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12060,7 +12230,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Schedule) GetInput() string {
@@ -12143,7 +12313,7 @@ type ScheduleRun struct {
 
 func (x *ScheduleRun) Reset() {
 	*x = ScheduleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12155,7 +12325,7 @@ func (x *ScheduleRun) String() string {
 func (*ScheduleRun) ProtoMessage() {}
 
 func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12168,7 +12338,7 @@ func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
 func (*ScheduleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ScheduleRun) GetDueAt() int64 {
@@ -12247,7 +12417,7 @@ type ChangeSchedule struct {
 
 func (x *ChangeSchedule) Reset() {
 	*x = ChangeSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12259,7 +12429,7 @@ func (x *ChangeSchedule) String() string {
 func (*ChangeSchedule) ProtoMessage() {}
 
 func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12272,7 +12442,7 @@ func (x *ChangeSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSchedule.ProtoReflect.Descriptor instead.
 func (*ChangeSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ChangeSchedule) GetOwner() string {
@@ -12323,7 +12493,7 @@ type AdoptSchedule struct {
 
 func (x *AdoptSchedule) Reset() {
 	*x = AdoptSchedule{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12335,7 +12505,7 @@ func (x *AdoptSchedule) String() string {
 func (*AdoptSchedule) ProtoMessage() {}
 
 func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12348,7 +12518,7 @@ func (x *AdoptSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptSchedule.ProtoReflect.Descriptor instead.
 func (*AdoptSchedule) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *AdoptSchedule) GetOwner() string {
@@ -12403,7 +12573,7 @@ type SettleRun struct {
 
 func (x *SettleRun) Reset() {
 	*x = SettleRun{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12415,7 +12585,7 @@ func (x *SettleRun) String() string {
 func (*SettleRun) ProtoMessage() {}
 
 func (x *SettleRun) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12428,7 +12598,7 @@ func (x *SettleRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRun.ProtoReflect.Descriptor instead.
 func (*SettleRun) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SettleRun) GetOwner() string {
@@ -12505,7 +12675,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12517,7 +12687,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12530,7 +12700,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -12567,7 +12737,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12579,7 +12749,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12592,7 +12762,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -12682,7 +12852,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12694,7 +12864,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12707,7 +12877,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -12736,7 +12906,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12748,7 +12918,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12761,7 +12931,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -12795,7 +12965,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12807,7 +12977,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12820,7 +12990,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -12840,7 +13010,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12852,7 +13022,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12865,7 +13035,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -12885,7 +13055,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12897,7 +13067,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12910,7 +13080,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -12939,7 +13109,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12951,7 +13121,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12964,7 +13134,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -13018,7 +13188,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13030,7 +13200,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13043,7 +13213,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Member) GetId() string {
@@ -13211,7 +13381,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13223,7 +13393,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13236,7 +13406,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -13362,7 +13532,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13374,7 +13544,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13387,7 +13557,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -13461,7 +13631,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13473,7 +13643,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13486,7 +13656,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -13570,7 +13740,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13582,7 +13752,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13595,7 +13765,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -13626,7 +13796,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13638,7 +13808,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13651,7 +13821,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -13699,7 +13869,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13711,7 +13881,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13724,7 +13894,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -13743,7 +13913,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13755,7 +13925,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13768,7 +13938,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -13822,7 +13992,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13834,7 +14004,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13847,7 +14017,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -13878,7 +14048,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13890,7 +14060,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13903,7 +14073,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -14153,7 +14323,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14165,7 +14335,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14178,7 +14348,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -14213,7 +14383,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14225,7 +14395,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14238,7 +14408,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Take) GetToken() *Token {
@@ -14308,7 +14478,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14320,7 +14490,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14333,7 +14503,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -14355,7 +14525,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14367,7 +14537,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14380,7 +14550,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -14419,7 +14589,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14431,7 +14601,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14444,7 +14614,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -14498,7 +14668,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14510,7 +14680,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14523,7 +14693,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -14539,7 +14709,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14551,7 +14721,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14564,7 +14734,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -14601,7 +14771,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14613,7 +14783,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14626,7 +14796,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -14680,7 +14850,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14692,7 +14862,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14705,7 +14875,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -14815,7 +14985,7 @@ type TurnRequest struct {
 
 func (x *TurnRequest) Reset() {
 	*x = TurnRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14827,7 +14997,7 @@ func (x *TurnRequest) String() string {
 func (*TurnRequest) ProtoMessage() {}
 
 func (x *TurnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14840,7 +15010,7 @@ func (x *TurnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
 func (*TurnRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *TurnRequest) GetToken() *Token {
@@ -14858,7 +15028,7 @@ type TurnAnswer struct {
 
 func (x *TurnAnswer) Reset() {
 	*x = TurnAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14870,7 +15040,7 @@ func (x *TurnAnswer) String() string {
 func (*TurnAnswer) ProtoMessage() {}
 
 func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14883,7 +15053,7 @@ func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
 func (*TurnAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 type ImageProposal struct {
@@ -14896,7 +15066,7 @@ type ImageProposal struct {
 
 func (x *ImageProposal) Reset() {
 	*x = ImageProposal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14908,7 +15078,7 @@ func (x *ImageProposal) String() string {
 func (*ImageProposal) ProtoMessage() {}
 
 func (x *ImageProposal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14921,7 +15091,7 @@ func (x *ImageProposal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageProposal.ProtoReflect.Descriptor instead.
 func (*ImageProposal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ImageProposal) GetToken() *Token {
@@ -14950,7 +15120,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14962,7 +15132,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14975,7 +15145,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *MoveRequest) GetToken() *Token {
@@ -15000,7 +15170,7 @@ type MoveAnswer struct {
 
 func (x *MoveAnswer) Reset() {
 	*x = MoveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15012,7 +15182,7 @@ func (x *MoveAnswer) String() string {
 func (*MoveAnswer) ProtoMessage() {}
 
 func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15025,7 +15195,7 @@ func (x *MoveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAnswer.ProtoReflect.Descriptor instead.
 func (*MoveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 // StopAttempt asks for a running attempt to end as `outcome`.
@@ -15041,7 +15211,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15053,7 +15223,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15066,7 +15236,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -15110,7 +15280,7 @@ type HostList struct {
 
 func (x *HostList) Reset() {
 	*x = HostList{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15122,7 +15292,7 @@ func (x *HostList) String() string {
 func (*HostList) ProtoMessage() {}
 
 func (x *HostList) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15135,7 +15305,7 @@ func (x *HostList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostList.ProtoReflect.Descriptor instead.
 func (*HostList) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *HostList) GetToken() *Token {
@@ -15177,7 +15347,7 @@ type IdentityFiles struct {
 
 func (x *IdentityFiles) Reset() {
 	*x = IdentityFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15189,7 +15359,7 @@ func (x *IdentityFiles) String() string {
 func (*IdentityFiles) ProtoMessage() {}
 
 func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15202,7 +15372,7 @@ func (x *IdentityFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityFiles.ProtoReflect.Descriptor instead.
 func (*IdentityFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *IdentityFiles) GetToken() *Token {
@@ -15233,7 +15403,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15245,7 +15415,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15258,7 +15428,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Identity) GetName() string {
@@ -15311,7 +15481,7 @@ type SigningKeys struct {
 
 func (x *SigningKeys) Reset() {
 	*x = SigningKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15323,7 +15493,7 @@ func (x *SigningKeys) String() string {
 func (*SigningKeys) ProtoMessage() {}
 
 func (x *SigningKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[162]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15336,7 +15506,7 @@ func (x *SigningKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SigningKeys.ProtoReflect.Descriptor instead.
 func (*SigningKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{162}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SigningKeys) GetCurrent() string {
@@ -15392,7 +15562,7 @@ type RetiredKey struct {
 
 func (x *RetiredKey) Reset() {
 	*x = RetiredKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15404,7 +15574,7 @@ func (x *RetiredKey) String() string {
 func (*RetiredKey) ProtoMessage() {}
 
 func (x *RetiredKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[163]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15417,7 +15587,7 @@ func (x *RetiredKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetiredKey.ProtoReflect.Descriptor instead.
 func (*RetiredKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{163}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RetiredKey) GetSeed() string {
@@ -15446,7 +15616,7 @@ type RotateSigningKey struct {
 
 func (x *RotateSigningKey) Reset() {
 	*x = RotateSigningKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15458,7 +15628,7 @@ func (x *RotateSigningKey) String() string {
 func (*RotateSigningKey) ProtoMessage() {}
 
 func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[164]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15471,7 +15641,7 @@ func (x *RotateSigningKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSigningKey.ProtoReflect.Descriptor instead.
 func (*RotateSigningKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{164}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RotateSigningKey) GetBegin() string {
@@ -15508,7 +15678,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15520,7 +15690,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[165]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15533,7 +15703,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{165}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -15568,7 +15738,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15580,7 +15750,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[166]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15593,7 +15763,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{166}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Redirect) GetId() string {
@@ -15624,7 +15794,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15636,7 +15806,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[167]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15649,7 +15819,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{167}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -15687,7 +15857,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15699,7 +15869,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[168]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15712,7 +15882,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{168}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -15770,7 +15940,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15782,7 +15952,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[169]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15795,7 +15965,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{169}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -15845,7 +16015,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15857,7 +16027,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[170]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15870,7 +16040,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{170}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -15902,7 +16072,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15914,7 +16084,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[171]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15927,7 +16097,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{171}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
 }
 
 type FilesUnavailableAnswer struct {
@@ -15938,7 +16108,7 @@ type FilesUnavailableAnswer struct {
 
 func (x *FilesUnavailableAnswer) Reset() {
 	*x = FilesUnavailableAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15950,7 +16120,7 @@ func (x *FilesUnavailableAnswer) String() string {
 func (*FilesUnavailableAnswer) ProtoMessage() {}
 
 func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[172]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15963,7 +16133,7 @@ func (x *FilesUnavailableAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesUnavailableAnswer.ProtoReflect.Descriptor instead.
 func (*FilesUnavailableAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{172}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -15978,7 +16148,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15990,7 +16160,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[173]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16003,7 +16173,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{173}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -16048,7 +16218,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16060,7 +16230,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[174]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16073,7 +16243,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{174}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -16159,7 +16329,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16171,7 +16341,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[175]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16184,7 +16354,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{175}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -16218,7 +16388,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16230,7 +16400,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[176]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16243,7 +16413,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{176}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -16272,7 +16442,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16284,7 +16454,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[177]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16297,7 +16467,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{177}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -16325,7 +16495,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16337,7 +16507,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[178]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16350,7 +16520,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{178}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -16369,7 +16539,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16381,7 +16551,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[179]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16394,7 +16564,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{179}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -16419,7 +16589,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16431,7 +16601,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[180]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16444,7 +16614,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{180}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -16506,7 +16676,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16518,7 +16688,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[181]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16531,7 +16701,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{181}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -16555,7 +16725,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16567,7 +16737,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[182]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16580,7 +16750,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{182}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -16637,7 +16807,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16649,7 +16819,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[183]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16662,7 +16832,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{183}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Refusal) GetCode() string {
@@ -16694,7 +16864,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16706,7 +16876,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[184]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16719,7 +16889,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{184}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
 }
 
 type ReadIndexAnswer struct {
@@ -16732,7 +16902,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16744,7 +16914,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[185]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16757,7 +16927,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{185}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -16784,7 +16954,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16796,7 +16966,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[186]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16809,7 +16979,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{186}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -16830,7 +17000,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16842,7 +17012,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[187]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16855,7 +17025,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{187}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -16889,7 +17059,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16901,7 +17071,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[188]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16914,7 +17084,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{188}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -16935,7 +17105,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16947,7 +17117,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[189]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16960,7 +17130,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{189}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -16997,7 +17167,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17009,7 +17179,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[190]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17022,7 +17192,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{190}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -17063,7 +17233,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17075,7 +17245,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[191]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17088,7 +17258,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{191}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -17152,7 +17322,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17164,7 +17334,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[192]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17177,7 +17347,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{192}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -17224,7 +17394,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17236,7 +17406,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[193]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17249,7 +17419,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{193}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -17290,7 +17460,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17302,7 +17472,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[194]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17315,7 +17485,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{194}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -17342,7 +17512,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17354,7 +17524,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[195]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17367,7 +17537,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{195}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
 }
 
 type UpgradeAnswer struct {
@@ -17380,7 +17550,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17392,7 +17562,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[196]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17405,7 +17575,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{196}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -17431,7 +17601,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17443,7 +17613,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[197]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17456,7 +17626,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{197}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
 }
 
 type GoAnswer struct {
@@ -17468,7 +17638,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17480,7 +17650,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[198]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17493,7 +17663,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{198}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -17514,7 +17684,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17526,7 +17696,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[199]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17539,7 +17709,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{199}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -17565,7 +17735,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17577,7 +17747,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[200]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17590,7 +17760,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{200}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -17615,7 +17785,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17627,7 +17797,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[201]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17640,7 +17810,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{201}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -17693,7 +17863,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17705,7 +17875,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[202]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17718,7 +17888,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{202}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
 }
 
 // DownloadsRequest asks an agent for the attempts that wait for the download of their image.
@@ -17730,7 +17900,7 @@ type DownloadsRequest struct {
 
 func (x *DownloadsRequest) Reset() {
 	*x = DownloadsRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17742,7 +17912,7 @@ func (x *DownloadsRequest) String() string {
 func (*DownloadsRequest) ProtoMessage() {}
 
 func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[203]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17755,7 +17925,7 @@ func (x *DownloadsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsRequest.ProtoReflect.Descriptor instead.
 func (*DownloadsRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{203}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
 }
 
 type DownloadsAnswer struct {
@@ -17767,7 +17937,7 @@ type DownloadsAnswer struct {
 
 func (x *DownloadsAnswer) Reset() {
 	*x = DownloadsAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17779,7 +17949,7 @@ func (x *DownloadsAnswer) String() string {
 func (*DownloadsAnswer) ProtoMessage() {}
 
 func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[204]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17792,7 +17962,7 @@ func (x *DownloadsAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadsAnswer.ProtoReflect.Descriptor instead.
 func (*DownloadsAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{204}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *DownloadsAnswer) GetDownloads() []*AwaitedDownload {
@@ -17814,7 +17984,7 @@ type AwaitedDownload struct {
 
 func (x *AwaitedDownload) Reset() {
 	*x = AwaitedDownload{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17826,7 +17996,7 @@ func (x *AwaitedDownload) String() string {
 func (*AwaitedDownload) ProtoMessage() {}
 
 func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[205]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17839,7 +18009,7 @@ func (x *AwaitedDownload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedDownload.ProtoReflect.Descriptor instead.
 func (*AwaitedDownload) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{205}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *AwaitedDownload) GetToken() *Token {
@@ -17873,7 +18043,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17885,7 +18055,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[206]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17898,7 +18068,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{206}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ContainersRequest) GetOnly() *Token {
@@ -17917,7 +18087,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17929,7 +18099,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[207]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17942,7 +18112,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{207}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -17971,7 +18141,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17983,7 +18153,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[208]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17996,7 +18166,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{208}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -18074,7 +18244,7 @@ type DiskUse struct {
 
 func (x *DiskUse) Reset() {
 	*x = DiskUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18086,7 +18256,7 @@ func (x *DiskUse) String() string {
 func (*DiskUse) ProtoMessage() {}
 
 func (x *DiskUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[209]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18099,7 +18269,7 @@ func (x *DiskUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskUse.ProtoReflect.Descriptor instead.
 func (*DiskUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{209}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *DiskUse) GetUsed() int64 {
@@ -18136,7 +18306,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18148,7 +18318,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[210]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18161,7 +18331,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{210}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -18203,7 +18373,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18215,7 +18385,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[211]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18228,7 +18398,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{211}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -18262,7 +18432,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18274,7 +18444,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[212]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18287,7 +18457,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{212}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -18307,7 +18477,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18319,7 +18489,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[213]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18332,7 +18502,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{213}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -18358,7 +18528,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18370,7 +18540,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[214]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18383,7 +18553,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{214}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -18400,7 +18570,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18412,7 +18582,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[215]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18425,7 +18595,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{215}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -18467,7 +18637,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18479,7 +18649,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[216]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18492,7 +18662,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{216}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -18515,7 +18685,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18527,7 +18697,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[217]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18540,7 +18710,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{217}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -18574,7 +18744,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18586,7 +18756,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[218]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18599,7 +18769,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{218}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -18617,7 +18787,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18629,7 +18799,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[219]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18642,7 +18812,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{219}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
 }
 
 // Blob is a layer or the configuration of a stored image; see state.Blob. Since log version 8.
@@ -18670,7 +18840,7 @@ type Blob struct {
 
 func (x *Blob) Reset() {
 	*x = Blob{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18682,7 +18852,7 @@ func (x *Blob) String() string {
 func (*Blob) ProtoMessage() {}
 
 func (x *Blob) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[220]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18695,7 +18865,7 @@ func (x *Blob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blob.ProtoReflect.Descriptor instead.
 func (*Blob) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{220}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *Blob) GetId() string {
@@ -18831,7 +19001,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18843,7 +19013,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[221]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18856,7 +19026,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{221}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *Backup) GetId() string {
@@ -18947,7 +19117,7 @@ type ForgetBackups struct {
 
 func (x *ForgetBackups) Reset() {
 	*x = ForgetBackups{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18959,7 +19129,7 @@ func (x *ForgetBackups) String() string {
 func (*ForgetBackups) ProtoMessage() {}
 
 func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[222]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18972,7 +19142,7 @@ func (x *ForgetBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBackups.ProtoReflect.Descriptor instead.
 func (*ForgetBackups) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{222}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ForgetBackups) GetIds() []string {
@@ -19011,7 +19181,7 @@ type HeldFolder struct {
 
 func (x *HeldFolder) Reset() {
 	*x = HeldFolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19023,7 +19193,7 @@ func (x *HeldFolder) String() string {
 func (*HeldFolder) ProtoMessage() {}
 
 func (x *HeldFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[223]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19036,7 +19206,7 @@ func (x *HeldFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldFolder.ProtoReflect.Descriptor instead.
 func (*HeldFolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{223}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *HeldFolder) GetId() string {
@@ -19092,7 +19262,7 @@ type ForgetBlobs struct {
 
 func (x *ForgetBlobs) Reset() {
 	*x = ForgetBlobs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19104,7 +19274,7 @@ func (x *ForgetBlobs) String() string {
 func (*ForgetBlobs) ProtoMessage() {}
 
 func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[224]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19117,7 +19287,7 @@ func (x *ForgetBlobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBlobs.ProtoReflect.Descriptor instead.
 func (*ForgetBlobs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{224}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *ForgetBlobs) GetIds() []string {
@@ -19150,7 +19320,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19162,7 +19332,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[225]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19175,7 +19345,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{225}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *ImageName) GetOwner() string {
@@ -19241,7 +19411,7 @@ type ImageTemplate struct {
 
 func (x *ImageTemplate) Reset() {
 	*x = ImageTemplate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19253,7 +19423,7 @@ func (x *ImageTemplate) String() string {
 func (*ImageTemplate) ProtoMessage() {}
 
 func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[226]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19266,7 +19436,7 @@ func (x *ImageTemplate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTemplate.ProtoReflect.Descriptor instead.
 func (*ImageTemplate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{226}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *ImageTemplate) GetBuild() string {
@@ -19326,7 +19496,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19338,7 +19508,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[227]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19351,7 +19521,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{227}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Build) GetOwner() string {
@@ -19455,7 +19625,7 @@ type BuildLine struct {
 
 func (x *BuildLine) Reset() {
 	*x = BuildLine{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19467,7 +19637,7 @@ func (x *BuildLine) String() string {
 func (*BuildLine) ProtoMessage() {}
 
 func (x *BuildLine) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[228]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19480,7 +19650,7 @@ func (x *BuildLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildLine.ProtoReflect.Descriptor instead.
 func (*BuildLine) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{228}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *BuildLine) GetAt() int64 {
@@ -19510,7 +19680,7 @@ type StartBuild struct {
 
 func (x *StartBuild) Reset() {
 	*x = StartBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19522,7 +19692,7 @@ func (x *StartBuild) String() string {
 func (*StartBuild) ProtoMessage() {}
 
 func (x *StartBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[229]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19535,7 +19705,7 @@ func (x *StartBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartBuild.ProtoReflect.Descriptor instead.
 func (*StartBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{229}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *StartBuild) GetOwner() string {
@@ -19586,7 +19756,7 @@ type ReportBuild struct {
 
 func (x *ReportBuild) Reset() {
 	*x = ReportBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19598,7 +19768,7 @@ func (x *ReportBuild) String() string {
 func (*ReportBuild) ProtoMessage() {}
 
 func (x *ReportBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[230]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19611,7 +19781,7 @@ func (x *ReportBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBuild.ProtoReflect.Descriptor instead.
 func (*ReportBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{230}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *ReportBuild) GetOwner() string {
@@ -19662,7 +19832,7 @@ type EndBuild struct {
 
 func (x *EndBuild) Reset() {
 	*x = EndBuild{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19674,7 +19844,7 @@ func (x *EndBuild) String() string {
 func (*EndBuild) ProtoMessage() {}
 
 func (x *EndBuild) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[231]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19687,7 +19857,7 @@ func (x *EndBuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBuild.ProtoReflect.Descriptor instead.
 func (*EndBuild) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{231}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *EndBuild) GetOwner() string {
@@ -19739,7 +19909,7 @@ type RegistryLogin struct {
 
 func (x *RegistryLogin) Reset() {
 	*x = RegistryLogin{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19751,7 +19921,7 @@ func (x *RegistryLogin) String() string {
 func (*RegistryLogin) ProtoMessage() {}
 
 func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[232]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19764,7 +19934,7 @@ func (x *RegistryLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLogin.ProtoReflect.Descriptor instead.
 func (*RegistryLogin) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{232}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *RegistryLogin) GetOwner() string {
@@ -19814,7 +19984,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19826,7 +19996,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[233]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19839,7 +20009,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{233}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *BlobRequest) GetId() string {
@@ -19873,7 +20043,7 @@ type BlobPiece struct {
 
 func (x *BlobPiece) Reset() {
 	*x = BlobPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19885,7 +20055,7 @@ func (x *BlobPiece) String() string {
 func (*BlobPiece) ProtoMessage() {}
 
 func (x *BlobPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[234]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19898,7 +20068,7 @@ func (x *BlobPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobPiece.ProtoReflect.Descriptor instead.
 func (*BlobPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{234}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *BlobPiece) GetData() []byte {
@@ -19918,7 +20088,7 @@ type BlobIDs struct {
 
 func (x *BlobIDs) Reset() {
 	*x = BlobIDs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19930,7 +20100,7 @@ func (x *BlobIDs) String() string {
 func (*BlobIDs) ProtoMessage() {}
 
 func (x *BlobIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[235]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19943,7 +20113,7 @@ func (x *BlobIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobIDs.ProtoReflect.Descriptor instead.
 func (*BlobIDs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{235}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *BlobIDs) GetIds() []string {
@@ -19964,7 +20134,7 @@ type ImageManifest struct {
 
 func (x *ImageManifest) Reset() {
 	*x = ImageManifest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19976,7 +20146,7 @@ func (x *ImageManifest) String() string {
 func (*ImageManifest) ProtoMessage() {}
 
 func (x *ImageManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[236]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19989,7 +20159,7 @@ func (x *ImageManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest.ProtoReflect.Descriptor instead.
 func (*ImageManifest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *ImageManifest) GetConfig() []byte {
@@ -20029,7 +20199,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20041,7 +20211,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[237]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20054,7 +20224,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{237}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *SaveRequest) GetToken() *Token {
@@ -20130,7 +20300,7 @@ type UnusedAnswer struct {
 
 func (x *UnusedAnswer) Reset() {
 	*x = UnusedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20142,7 +20312,7 @@ func (x *UnusedAnswer) String() string {
 func (*UnusedAnswer) ProtoMessage() {}
 
 func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[238]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20155,7 +20325,7 @@ func (x *UnusedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedAnswer.ProtoReflect.Descriptor instead.
 func (*UnusedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *UnusedAnswer) GetDuration() int64 {
@@ -20182,7 +20352,7 @@ type SavedPiece struct {
 
 func (x *SavedPiece) Reset() {
 	*x = SavedPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20194,7 +20364,7 @@ func (x *SavedPiece) String() string {
 func (*SavedPiece) ProtoMessage() {}
 
 func (x *SavedPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[239]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20207,7 +20377,7 @@ func (x *SavedPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedPiece.ProtoReflect.Descriptor instead.
 func (*SavedPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{239}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *SavedPiece) GetBase() *SavedBase {
@@ -20267,7 +20437,7 @@ type SavedBase struct {
 
 func (x *SavedBase) Reset() {
 	*x = SavedBase{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20279,7 +20449,7 @@ func (x *SavedBase) String() string {
 func (*SavedBase) ProtoMessage() {}
 
 func (x *SavedBase) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[240]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20292,7 +20462,7 @@ func (x *SavedBase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBase.ProtoReflect.Descriptor instead.
 func (*SavedBase) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{240}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *SavedBase) GetId() string {
@@ -20351,7 +20521,7 @@ type LayerPiece struct {
 
 func (x *LayerPiece) Reset() {
 	*x = LayerPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20363,7 +20533,7 @@ func (x *LayerPiece) String() string {
 func (*LayerPiece) ProtoMessage() {}
 
 func (x *LayerPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[241]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20376,7 +20546,7 @@ func (x *LayerPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerPiece.ProtoReflect.Descriptor instead.
 func (*LayerPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{241}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *LayerPiece) GetData() []byte {
@@ -20424,7 +20594,7 @@ type NetworkRequest struct {
 
 func (x *NetworkRequest) Reset() {
 	*x = NetworkRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20436,7 +20606,7 @@ func (x *NetworkRequest) String() string {
 func (*NetworkRequest) ProtoMessage() {}
 
 func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[242]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20449,7 +20619,7 @@ func (x *NetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworkRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{242}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *NetworkRequest) GetToken() *Token {
@@ -20475,7 +20645,7 @@ type NetworkAnswer struct {
 
 func (x *NetworkAnswer) Reset() {
 	*x = NetworkAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[243]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20487,7 +20657,7 @@ func (x *NetworkAnswer) String() string {
 func (*NetworkAnswer) ProtoMessage() {}
 
 func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[243]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20500,7 +20670,7 @@ func (x *NetworkAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAnswer.ProtoReflect.Descriptor instead.
 func (*NetworkAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{243}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *NetworkAnswer) GetRefusedHosts() []*RefusedHost {
@@ -20526,7 +20696,7 @@ type ImageManifest_Layer struct {
 
 func (x *ImageManifest_Layer) Reset() {
 	*x = ImageManifest_Layer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[261]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20538,7 +20708,7 @@ func (x *ImageManifest_Layer) String() string {
 func (*ImageManifest_Layer) ProtoMessage() {}
 
 func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[261]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20551,7 +20721,7 @@ func (x *ImageManifest_Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageManifest_Layer.ProtoReflect.Descriptor instead.
 func (*ImageManifest_Layer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{236, 0}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{238, 0}
 }
 
 func (x *ImageManifest_Layer) GetId() string {
@@ -20614,7 +20784,7 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xa5\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xce\n" +
 	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
@@ -20665,7 +20835,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x10links_revoked_at\x18\x98\x02 \x01(\x03R\x0elinksRevokedAt\x12\x18\n" +
 	"\aread_at\x18\x88\x04 \x01(\x03R\x06readAt\x12&\n" +
 	"\x0eresume_tickets\x18\xc0\x02 \x03(\x06R\rresumeTickets\x12\"\n" +
-	"\fpause_wanted\x18\xc1\x02 \x01(\bR\vpauseWanted\x12\x1d\n" +
+	"\fpause_wanted\x18\xc1\x02 \x01(\bR\vpauseWanted\x12'\n" +
+	"\x0fpause_asked_for\x18\xd6\x03 \x01(\x05R\rpauseAskedFor\x12\x1d\n" +
 	"\n" +
 	"held_since\x18F \x01(\x03R\theldSince\x12\x1f\n" +
 	"\vreleased_at\x18G \x01(\x03R\n" +
@@ -21008,7 +21179,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\btrial_at\x18\b \x01(\x03R\atrialAt\x12\x16\n" +
 	"\x06trials\x18\t \x01(\x05R\x06trials\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x9b$\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x8f%\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -21097,7 +21268,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"settle_run\x18\xad\x02 \x01(\v2\x11.ecs.v1.SettleRunH\x00R\tsettleRun\x12B\n" +
 	"\x0fwithdraw_resume\x18\xc0\x02 \x01(\v2\x16.ecs.v1.WithdrawResumeH\x00R\x0ewithdrawResume\x12=\n" +
-	"\x0ekeep_last_save\x18\xc1\x02 \x01(\v2\x14.ecs.v1.KeepLastSaveH\x00R\fkeepLastSave\x123\n" +
+	"\x0ekeep_last_save\x18\xc1\x02 \x01(\v2\x14.ecs.v1.KeepLastSaveH\x00R\fkeepLastSave\x12C\n" +
+	"\x10note_pause_asked\x18\xd6\x03 \x01(\v2\x16.ecs.v1.NotePauseAskedH\x00R\x0enotePauseAsked\x12-\n" +
+	"\bclean_up\x18\xd7\x03 \x01(\v2\x0f.ecs.v1.CleanUpH\x00R\acleanUp\x123\n" +
 	"\n" +
 	"rotate_key\x18\xca\x02 \x01(\v2\x11.ecs.v1.RotateKeyH\x00R\trotateKey\x126\n" +
 	"\vexpire_keys\x18\xcb\x02 \x01(\v2\x12.ecs.v1.ExpireKeysH\x00R\n" +
@@ -21210,7 +21383,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fKeepLastSave\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x1f\n" +
 	"\vpause_later\x18\x02 \x01(\bR\n" +
-	"pauseLater\"@\n" +
+	"pauseLater\"5\n" +
+	"\x0eNotePauseAsked\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"n\n" +
+	"\aCleanUp\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05grace\x18\x03 \x01(\x03R\x05grace\x12!\n" +
+	"\fkeep_resumed\x18\x04 \x01(\bR\vkeepResumed\"@\n" +
 	"\x10NoteRollbackTold\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\x05R\aattempt\"^\n" +
@@ -21246,7 +21426,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12!\n" +
 	"\fsubmitted_by\x18\x06 \x01(\tR\vsubmittedBy\x12\x1b\n" +
 	"\timage_key\x18\x04 \x01(\tR\bimageKey\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\x9a\b\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.ecs.v1.SecretsR\x05login\"\xbd\b\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -21284,7 +21464,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fpattern_args\x18< \x03(\tR\vpatternArgs\x12\x1f\n" +
 	"\vpattern_env\x18= \x03(\tR\n" +
 	"patternEnv\x12\x16\n" +
-	"\x06paused\x18F \x01(\bR\x06paused\x12\x1e\n" +
+	"\x06paused\x18F \x01(\bR\x06paused\x12!\n" +
+	"\vunscheduled\x18\xd6\x03 \x01(\bR\vunscheduled\x12\x1e\n" +
 	"\vcatch_up_at\x182 \x01(\x03R\tcatchUpAt\x12\x1b\n" +
 	"\tmissed_at\x183 \x01(\x03R\bmissedAt\x12-\n" +
 	"\timage_pin\x18P \x01(\v2\x10.ecs.v1.ImagePinR\bimagePin\x12\x1b\n" +
@@ -21752,7 +21933,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\x1a@\n" +
 	"\x12BackupPendingEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xab\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xc5\x01\n" +
 	"\x0eScheduleTiming\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x1b\n" +
@@ -21760,7 +21941,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aoverlap\x18\x04 \x01(\bR\aoverlap\x12\x1d\n" +
 	"\n" +
 	"late_first\x182 \x01(\x03R\tlateFirst\x12\x1b\n" +
-	"\tlate_last\x183 \x01(\x03R\blateLast\"\x92\x02\n" +
+	"\tlate_last\x183 \x01(\x03R\blateLast\x12\x18\n" +
+	"\areplace\x18< \x01(\bR\areplace\"\x92\x02\n" +
 	"\bSchedule\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\x12\x1a\n" +
@@ -22443,7 +22625,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 262)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 264)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                   // 0: ecs.v1.Task
 	(*Saved)(nil),                  // 1: ecs.v1.Saved
@@ -22494,219 +22676,221 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*ResumeSandbox)(nil),          // 46: ecs.v1.ResumeSandbox
 	(*WithdrawResume)(nil),         // 47: ecs.v1.WithdrawResume
 	(*KeepLastSave)(nil),           // 48: ecs.v1.KeepLastSave
-	(*NoteRollbackTold)(nil),       // 49: ecs.v1.NoteRollbackTold
-	(*LoseNode)(nil),               // 50: ecs.v1.LoseNode
-	(*LoseAttempt)(nil),            // 51: ecs.v1.LoseAttempt
-	(*SetNode)(nil),                // 52: ecs.v1.SetNode
-	(*Expire)(nil),                 // 53: ecs.v1.Expire
-	(*NoteRead)(nil),               // 54: ecs.v1.NoteRead
-	(*Forget)(nil),                 // 55: ecs.v1.Forget
-	(*Wish)(nil),                   // 56: ecs.v1.Wish
-	(*Batch)(nil),                  // 57: ecs.v1.Batch
-	(*ImagePin)(nil),               // 58: ecs.v1.ImagePin
-	(*PinImage)(nil),               // 59: ecs.v1.PinImage
-	(*Bundle)(nil),                 // 60: ecs.v1.Bundle
-	(*MovedResults)(nil),           // 61: ecs.v1.MovedResults
-	(*MoveResults)(nil),            // 62: ecs.v1.MoveResults
-	(*NoteItemFiles)(nil),          // 63: ecs.v1.NoteItemFiles
-	(*BatchPiece)(nil),             // 64: ecs.v1.BatchPiece
-	(*BatchItems)(nil),             // 65: ecs.v1.BatchItems
-	(*BatchItem)(nil),              // 66: ecs.v1.BatchItem
-	(*BatchEnds)(nil),              // 67: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),             // 68: ecs.v1.StoreBatch
-	(*StartItems)(nil),             // 69: ecs.v1.StartItems
-	(*StartedItem)(nil),            // 70: ecs.v1.StartedItem
-	(*StopBatch)(nil),              // 71: ecs.v1.StopBatch
-	(*UpdateBatch)(nil),            // 72: ecs.v1.UpdateBatch
-	(*ReleaseItems)(nil),           // 73: ecs.v1.ReleaseItems
-	(*ForgetBatches)(nil),          // 74: ecs.v1.ForgetBatches
-	(*Resume)(nil),                 // 75: ecs.v1.Resume
-	(*Waited)(nil),                 // 76: ecs.v1.Waited
-	(*Found)(nil),                  // 77: ecs.v1.Found
-	(*ForgetNodes)(nil),            // 78: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),               // 79: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),            // 80: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),            // 81: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),       // 82: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),        // 83: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),              // 84: ecs.v1.NoteStore
-	(*SetPools)(nil),               // 85: ecs.v1.SetPools
-	(*Pool)(nil),                   // 86: ecs.v1.Pool
-	(*ChangeSettings)(nil),         // 87: ecs.v1.ChangeSettings
-	(*Setting)(nil),                // 88: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),      // 89: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),          // 90: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),             // 91: ecs.v1.DailyUsage
-	(*PutKey)(nil),                 // 92: ecs.v1.PutKey
-	(*RevokeKey)(nil),              // 93: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),              // 94: ecs.v1.UpdateKey
-	(*RotateKey)(nil),              // 95: ecs.v1.RotateKey
-	(*ExpireKeys)(nil),             // 96: ecs.v1.ExpireKeys
-	(*NoteKeyUse)(nil),             // 97: ecs.v1.NoteKeyUse
-	(*PutToken)(nil),               // 98: ecs.v1.PutToken
-	(*SpendToken)(nil),             // 99: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),      // 100: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),        // 101: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),       // 102: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),       // 103: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),              // 104: ecs.v1.GossipKey
-	(*GossipKeys)(nil),             // 105: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),           // 106: ecs.v1.GossipHolder
-	(*APIKey)(nil),                 // 107: ecs.v1.APIKey
-	(*AccessRule)(nil),             // 108: ecs.v1.AccessRule
-	(*PersonBlock)(nil),            // 109: ecs.v1.PersonBlock
-	(*Ceilings)(nil),               // 110: ecs.v1.Ceilings
-	(*Names)(nil),                  // 111: ecs.v1.Names
-	(*JoinToken)(nil),              // 112: ecs.v1.JoinToken
-	(*TokenUse)(nil),               // 113: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),     // 114: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),         // 115: ecs.v1.SnapshotRecord
-	(*OwnerHistory)(nil),           // 116: ecs.v1.OwnerHistory
-	(*HistoryPeriod)(nil),          // 117: ecs.v1.HistoryPeriod
-	(*HistoryFailure)(nil),         // 118: ecs.v1.HistoryFailure
-	(*SnapshotHeader)(nil),         // 119: ecs.v1.SnapshotHeader
-	(*ScheduleTiming)(nil),         // 120: ecs.v1.ScheduleTiming
-	(*Schedule)(nil),               // 121: ecs.v1.Schedule
-	(*ScheduleRun)(nil),            // 122: ecs.v1.ScheduleRun
-	(*ChangeSchedule)(nil),         // 123: ecs.v1.ChangeSchedule
-	(*AdoptSchedule)(nil),          // 124: ecs.v1.AdoptSchedule
-	(*SettleRun)(nil),              // 125: ecs.v1.SettleRun
-	(*WebhookTarget)(nil),          // 126: ecs.v1.WebhookTarget
-	(*Delivery)(nil),               // 127: ecs.v1.Delivery
-	(*DeliveryID)(nil),             // 128: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),               // 129: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),       // 130: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),           // 131: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),            // 132: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),          // 133: ecs.v1.DeliveryTries
-	(*Member)(nil),                 // 134: ecs.v1.Member
-	(*AgentMessage)(nil),           // 135: ecs.v1.AgentMessage
-	(*Hello)(nil),                  // 136: ecs.v1.Hello
-	(*Heartbeat)(nil),              // 137: ecs.v1.Heartbeat
-	(*Parked)(nil),                 // 138: ecs.v1.Parked
-	(*AttemptStatus)(nil),          // 139: ecs.v1.AttemptStatus
-	(*HandOn)(nil),                 // 140: ecs.v1.HandOn
-	(*Taken)(nil),                  // 141: ecs.v1.Taken
-	(*Goodbye)(nil),                // 142: ecs.v1.Goodbye
-	(*ControlMessage)(nil),         // 143: ecs.v1.ControlMessage
-	(*Grant)(nil),                  // 144: ecs.v1.Grant
-	(*Take)(nil),                   // 145: ecs.v1.Take
-	(*CallOff)(nil),                // 146: ecs.v1.CallOff
-	(*Held)(nil),                   // 147: ecs.v1.Held
-	(*HandedOn)(nil),               // 148: ecs.v1.HandedOn
-	(*Leave)(nil),                  // 149: ecs.v1.Leave
-	(*Welcome)(nil),                // 150: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),        // 151: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),             // 152: ecs.v1.Assignment
-	(*TurnRequest)(nil),            // 153: ecs.v1.TurnRequest
-	(*TurnAnswer)(nil),             // 154: ecs.v1.TurnAnswer
-	(*ImageProposal)(nil),          // 155: ecs.v1.ImageProposal
-	(*MoveRequest)(nil),            // 156: ecs.v1.MoveRequest
-	(*MoveAnswer)(nil),             // 157: ecs.v1.MoveAnswer
-	(*StopAttempt)(nil),            // 158: ecs.v1.StopAttempt
-	(*HostList)(nil),               // 159: ecs.v1.HostList
-	(*IdentityFiles)(nil),          // 160: ecs.v1.IdentityFiles
-	(*Identity)(nil),               // 161: ecs.v1.Identity
-	(*SigningKeys)(nil),            // 162: ecs.v1.SigningKeys
-	(*RetiredKey)(nil),             // 163: ecs.v1.RetiredKey
-	(*RotateSigningKey)(nil),       // 164: ecs.v1.RotateSigningKey
-	(*StatusAnswer)(nil),           // 165: ecs.v1.StatusAnswer
-	(*Redirect)(nil),               // 166: ecs.v1.Redirect
-	(*Refused)(nil),                // 167: ecs.v1.Refused
-	(*OutputRequest)(nil),          // 168: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),            // 169: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),             // 170: ecs.v1.FilesPiece
-	(*FilesStored)(nil),            // 171: ecs.v1.FilesStored
-	(*FilesUnavailableAnswer)(nil), // 172: ecs.v1.FilesUnavailableAnswer
-	(*TunnelPiece)(nil),            // 173: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),            // 174: ecs.v1.AttachInput
-	(*InputData)(nil),              // 175: ecs.v1.InputData
-	(*WindowSize)(nil),             // 176: ecs.v1.WindowSize
-	(*AttachAck)(nil),              // 177: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),         // 178: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),          // 179: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),              // 180: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),         // 181: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),          // 182: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),                // 183: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),       // 184: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),        // 185: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),         // 186: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),          // 187: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),          // 188: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),           // 189: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),             // 190: ecs.v1.ImageCount
-	(*JoinRequest)(nil),            // 191: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),             // 192: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),           // 193: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),            // 194: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),         // 195: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),          // 196: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),              // 197: ecs.v1.GoRequest
-	(*GoAnswer)(nil),               // 198: ecs.v1.GoAnswer
-	(*HashRequest)(nil),            // 199: ecs.v1.HashRequest
-	(*HashAnswer)(nil),             // 200: ecs.v1.HashAnswer
-	(*Comparison)(nil),             // 201: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),         // 202: ecs.v1.ComparedAnswer
-	(*DownloadsRequest)(nil),       // 203: ecs.v1.DownloadsRequest
-	(*DownloadsAnswer)(nil),        // 204: ecs.v1.DownloadsAnswer
-	(*AwaitedDownload)(nil),        // 205: ecs.v1.AwaitedDownload
-	(*ContainersRequest)(nil),      // 206: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),       // 207: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),       // 208: ecs.v1.RunningContainer
-	(*DiskUse)(nil),                // 209: ecs.v1.DiskUse
-	(*LogRequest)(nil),             // 210: ecs.v1.LogRequest
-	(*LogAnswer)(nil),              // 211: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),           // 212: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),            // 213: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),           // 214: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil),    // 215: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),             // 216: ecs.v1.GossipHeld
-	(*GossipRing)(nil),             // 217: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),         // 218: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),          // 219: ecs.v1.DiscardAnswer
-	(*Blob)(nil),                   // 220: ecs.v1.Blob
-	(*Backup)(nil),                 // 221: ecs.v1.Backup
-	(*ForgetBackups)(nil),          // 222: ecs.v1.ForgetBackups
-	(*HeldFolder)(nil),             // 223: ecs.v1.HeldFolder
-	(*ForgetBlobs)(nil),            // 224: ecs.v1.ForgetBlobs
-	(*ImageName)(nil),              // 225: ecs.v1.ImageName
-	(*ImageTemplate)(nil),          // 226: ecs.v1.ImageTemplate
-	(*Build)(nil),                  // 227: ecs.v1.Build
-	(*BuildLine)(nil),              // 228: ecs.v1.BuildLine
-	(*StartBuild)(nil),             // 229: ecs.v1.StartBuild
-	(*ReportBuild)(nil),            // 230: ecs.v1.ReportBuild
-	(*EndBuild)(nil),               // 231: ecs.v1.EndBuild
-	(*RegistryLogin)(nil),          // 232: ecs.v1.RegistryLogin
-	(*BlobRequest)(nil),            // 233: ecs.v1.BlobRequest
-	(*BlobPiece)(nil),              // 234: ecs.v1.BlobPiece
-	(*BlobIDs)(nil),                // 235: ecs.v1.BlobIDs
-	(*ImageManifest)(nil),          // 236: ecs.v1.ImageManifest
-	(*SaveRequest)(nil),            // 237: ecs.v1.SaveRequest
-	(*UnusedAnswer)(nil),           // 238: ecs.v1.UnusedAnswer
-	(*SavedPiece)(nil),             // 239: ecs.v1.SavedPiece
-	(*SavedBase)(nil),              // 240: ecs.v1.SavedBase
-	(*LayerPiece)(nil),             // 241: ecs.v1.LayerPiece
-	(*NetworkRequest)(nil),         // 242: ecs.v1.NetworkRequest
-	(*NetworkAnswer)(nil),          // 243: ecs.v1.NetworkAnswer
-	nil,                            // 244: ecs.v1.Spec.LabelsEntry
-	nil,                            // 245: ecs.v1.Headers.ByHostEntry
-	nil,                            // 246: ecs.v1.HostHeaders.ValuesEntry
-	nil,                            // 247: ecs.v1.StoredSecret.MetadataEntry
-	nil,                            // 248: ecs.v1.Node.AttributesEntry
-	nil,                            // 249: ecs.v1.BatchItem.CellsEntry
-	nil,                            // 250: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                            // 251: ecs.v1.Pool.AttributesEntry
-	nil,                            // 252: ecs.v1.ChangeSettings.SetEntry
-	nil,                            // 253: ecs.v1.LocalSettings.ValuesEntry
-	nil,                            // 254: ecs.v1.AccessRule.ClaimsEntry
-	nil,                            // 255: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                            // 256: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                            // 257: ecs.v1.SnapshotHeader.BackupPendingEntry
-	nil,                            // 258: ecs.v1.TriesAnswer.TriesEntry
-	nil,                            // 259: ecs.v1.Assignment.IdentityFilesEntry
-	nil,                            // 260: ecs.v1.IdentityFiles.FilesEntry
-	(*ImageManifest_Layer)(nil),    // 261: ecs.v1.ImageManifest.Layer
+	(*NotePauseAsked)(nil),         // 49: ecs.v1.NotePauseAsked
+	(*CleanUp)(nil),                // 50: ecs.v1.CleanUp
+	(*NoteRollbackTold)(nil),       // 51: ecs.v1.NoteRollbackTold
+	(*LoseNode)(nil),               // 52: ecs.v1.LoseNode
+	(*LoseAttempt)(nil),            // 53: ecs.v1.LoseAttempt
+	(*SetNode)(nil),                // 54: ecs.v1.SetNode
+	(*Expire)(nil),                 // 55: ecs.v1.Expire
+	(*NoteRead)(nil),               // 56: ecs.v1.NoteRead
+	(*Forget)(nil),                 // 57: ecs.v1.Forget
+	(*Wish)(nil),                   // 58: ecs.v1.Wish
+	(*Batch)(nil),                  // 59: ecs.v1.Batch
+	(*ImagePin)(nil),               // 60: ecs.v1.ImagePin
+	(*PinImage)(nil),               // 61: ecs.v1.PinImage
+	(*Bundle)(nil),                 // 62: ecs.v1.Bundle
+	(*MovedResults)(nil),           // 63: ecs.v1.MovedResults
+	(*MoveResults)(nil),            // 64: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),          // 65: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),             // 66: ecs.v1.BatchPiece
+	(*BatchItems)(nil),             // 67: ecs.v1.BatchItems
+	(*BatchItem)(nil),              // 68: ecs.v1.BatchItem
+	(*BatchEnds)(nil),              // 69: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),             // 70: ecs.v1.StoreBatch
+	(*StartItems)(nil),             // 71: ecs.v1.StartItems
+	(*StartedItem)(nil),            // 72: ecs.v1.StartedItem
+	(*StopBatch)(nil),              // 73: ecs.v1.StopBatch
+	(*UpdateBatch)(nil),            // 74: ecs.v1.UpdateBatch
+	(*ReleaseItems)(nil),           // 75: ecs.v1.ReleaseItems
+	(*ForgetBatches)(nil),          // 76: ecs.v1.ForgetBatches
+	(*Resume)(nil),                 // 77: ecs.v1.Resume
+	(*Waited)(nil),                 // 78: ecs.v1.Waited
+	(*Found)(nil),                  // 79: ecs.v1.Found
+	(*ForgetNodes)(nil),            // 80: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),               // 81: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),            // 82: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),            // 83: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),       // 84: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),        // 85: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),              // 86: ecs.v1.NoteStore
+	(*SetPools)(nil),               // 87: ecs.v1.SetPools
+	(*Pool)(nil),                   // 88: ecs.v1.Pool
+	(*ChangeSettings)(nil),         // 89: ecs.v1.ChangeSettings
+	(*Setting)(nil),                // 90: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),      // 91: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),          // 92: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),             // 93: ecs.v1.DailyUsage
+	(*PutKey)(nil),                 // 94: ecs.v1.PutKey
+	(*RevokeKey)(nil),              // 95: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),              // 96: ecs.v1.UpdateKey
+	(*RotateKey)(nil),              // 97: ecs.v1.RotateKey
+	(*ExpireKeys)(nil),             // 98: ecs.v1.ExpireKeys
+	(*NoteKeyUse)(nil),             // 99: ecs.v1.NoteKeyUse
+	(*PutToken)(nil),               // 100: ecs.v1.PutToken
+	(*SpendToken)(nil),             // 101: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),      // 102: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),        // 103: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),       // 104: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),       // 105: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),              // 106: ecs.v1.GossipKey
+	(*GossipKeys)(nil),             // 107: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),           // 108: ecs.v1.GossipHolder
+	(*APIKey)(nil),                 // 109: ecs.v1.APIKey
+	(*AccessRule)(nil),             // 110: ecs.v1.AccessRule
+	(*PersonBlock)(nil),            // 111: ecs.v1.PersonBlock
+	(*Ceilings)(nil),               // 112: ecs.v1.Ceilings
+	(*Names)(nil),                  // 113: ecs.v1.Names
+	(*JoinToken)(nil),              // 114: ecs.v1.JoinToken
+	(*TokenUse)(nil),               // 115: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),     // 116: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),         // 117: ecs.v1.SnapshotRecord
+	(*OwnerHistory)(nil),           // 118: ecs.v1.OwnerHistory
+	(*HistoryPeriod)(nil),          // 119: ecs.v1.HistoryPeriod
+	(*HistoryFailure)(nil),         // 120: ecs.v1.HistoryFailure
+	(*SnapshotHeader)(nil),         // 121: ecs.v1.SnapshotHeader
+	(*ScheduleTiming)(nil),         // 122: ecs.v1.ScheduleTiming
+	(*Schedule)(nil),               // 123: ecs.v1.Schedule
+	(*ScheduleRun)(nil),            // 124: ecs.v1.ScheduleRun
+	(*ChangeSchedule)(nil),         // 125: ecs.v1.ChangeSchedule
+	(*AdoptSchedule)(nil),          // 126: ecs.v1.AdoptSchedule
+	(*SettleRun)(nil),              // 127: ecs.v1.SettleRun
+	(*WebhookTarget)(nil),          // 128: ecs.v1.WebhookTarget
+	(*Delivery)(nil),               // 129: ecs.v1.Delivery
+	(*DeliveryID)(nil),             // 130: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),               // 131: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),       // 132: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),           // 133: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),            // 134: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),          // 135: ecs.v1.DeliveryTries
+	(*Member)(nil),                 // 136: ecs.v1.Member
+	(*AgentMessage)(nil),           // 137: ecs.v1.AgentMessage
+	(*Hello)(nil),                  // 138: ecs.v1.Hello
+	(*Heartbeat)(nil),              // 139: ecs.v1.Heartbeat
+	(*Parked)(nil),                 // 140: ecs.v1.Parked
+	(*AttemptStatus)(nil),          // 141: ecs.v1.AttemptStatus
+	(*HandOn)(nil),                 // 142: ecs.v1.HandOn
+	(*Taken)(nil),                  // 143: ecs.v1.Taken
+	(*Goodbye)(nil),                // 144: ecs.v1.Goodbye
+	(*ControlMessage)(nil),         // 145: ecs.v1.ControlMessage
+	(*Grant)(nil),                  // 146: ecs.v1.Grant
+	(*Take)(nil),                   // 147: ecs.v1.Take
+	(*CallOff)(nil),                // 148: ecs.v1.CallOff
+	(*Held)(nil),                   // 149: ecs.v1.Held
+	(*HandedOn)(nil),               // 150: ecs.v1.HandedOn
+	(*Leave)(nil),                  // 151: ecs.v1.Leave
+	(*Welcome)(nil),                // 152: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),        // 153: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),             // 154: ecs.v1.Assignment
+	(*TurnRequest)(nil),            // 155: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),             // 156: ecs.v1.TurnAnswer
+	(*ImageProposal)(nil),          // 157: ecs.v1.ImageProposal
+	(*MoveRequest)(nil),            // 158: ecs.v1.MoveRequest
+	(*MoveAnswer)(nil),             // 159: ecs.v1.MoveAnswer
+	(*StopAttempt)(nil),            // 160: ecs.v1.StopAttempt
+	(*HostList)(nil),               // 161: ecs.v1.HostList
+	(*IdentityFiles)(nil),          // 162: ecs.v1.IdentityFiles
+	(*Identity)(nil),               // 163: ecs.v1.Identity
+	(*SigningKeys)(nil),            // 164: ecs.v1.SigningKeys
+	(*RetiredKey)(nil),             // 165: ecs.v1.RetiredKey
+	(*RotateSigningKey)(nil),       // 166: ecs.v1.RotateSigningKey
+	(*StatusAnswer)(nil),           // 167: ecs.v1.StatusAnswer
+	(*Redirect)(nil),               // 168: ecs.v1.Redirect
+	(*Refused)(nil),                // 169: ecs.v1.Refused
+	(*OutputRequest)(nil),          // 170: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),            // 171: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),             // 172: ecs.v1.FilesPiece
+	(*FilesStored)(nil),            // 173: ecs.v1.FilesStored
+	(*FilesUnavailableAnswer)(nil), // 174: ecs.v1.FilesUnavailableAnswer
+	(*TunnelPiece)(nil),            // 175: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),            // 176: ecs.v1.AttachInput
+	(*InputData)(nil),              // 177: ecs.v1.InputData
+	(*WindowSize)(nil),             // 178: ecs.v1.WindowSize
+	(*AttachAck)(nil),              // 179: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),         // 180: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),          // 181: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),              // 182: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),         // 183: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),          // 184: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),                // 185: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),       // 186: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),        // 187: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),         // 188: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),          // 189: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),          // 190: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),           // 191: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),             // 192: ecs.v1.ImageCount
+	(*JoinRequest)(nil),            // 193: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),             // 194: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),           // 195: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),            // 196: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),         // 197: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),          // 198: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),              // 199: ecs.v1.GoRequest
+	(*GoAnswer)(nil),               // 200: ecs.v1.GoAnswer
+	(*HashRequest)(nil),            // 201: ecs.v1.HashRequest
+	(*HashAnswer)(nil),             // 202: ecs.v1.HashAnswer
+	(*Comparison)(nil),             // 203: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),         // 204: ecs.v1.ComparedAnswer
+	(*DownloadsRequest)(nil),       // 205: ecs.v1.DownloadsRequest
+	(*DownloadsAnswer)(nil),        // 206: ecs.v1.DownloadsAnswer
+	(*AwaitedDownload)(nil),        // 207: ecs.v1.AwaitedDownload
+	(*ContainersRequest)(nil),      // 208: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),       // 209: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),       // 210: ecs.v1.RunningContainer
+	(*DiskUse)(nil),                // 211: ecs.v1.DiskUse
+	(*LogRequest)(nil),             // 212: ecs.v1.LogRequest
+	(*LogAnswer)(nil),              // 213: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),           // 214: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),            // 215: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),           // 216: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil),    // 217: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),             // 218: ecs.v1.GossipHeld
+	(*GossipRing)(nil),             // 219: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),         // 220: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),          // 221: ecs.v1.DiscardAnswer
+	(*Blob)(nil),                   // 222: ecs.v1.Blob
+	(*Backup)(nil),                 // 223: ecs.v1.Backup
+	(*ForgetBackups)(nil),          // 224: ecs.v1.ForgetBackups
+	(*HeldFolder)(nil),             // 225: ecs.v1.HeldFolder
+	(*ForgetBlobs)(nil),            // 226: ecs.v1.ForgetBlobs
+	(*ImageName)(nil),              // 227: ecs.v1.ImageName
+	(*ImageTemplate)(nil),          // 228: ecs.v1.ImageTemplate
+	(*Build)(nil),                  // 229: ecs.v1.Build
+	(*BuildLine)(nil),              // 230: ecs.v1.BuildLine
+	(*StartBuild)(nil),             // 231: ecs.v1.StartBuild
+	(*ReportBuild)(nil),            // 232: ecs.v1.ReportBuild
+	(*EndBuild)(nil),               // 233: ecs.v1.EndBuild
+	(*RegistryLogin)(nil),          // 234: ecs.v1.RegistryLogin
+	(*BlobRequest)(nil),            // 235: ecs.v1.BlobRequest
+	(*BlobPiece)(nil),              // 236: ecs.v1.BlobPiece
+	(*BlobIDs)(nil),                // 237: ecs.v1.BlobIDs
+	(*ImageManifest)(nil),          // 238: ecs.v1.ImageManifest
+	(*SaveRequest)(nil),            // 239: ecs.v1.SaveRequest
+	(*UnusedAnswer)(nil),           // 240: ecs.v1.UnusedAnswer
+	(*SavedPiece)(nil),             // 241: ecs.v1.SavedPiece
+	(*SavedBase)(nil),              // 242: ecs.v1.SavedBase
+	(*LayerPiece)(nil),             // 243: ecs.v1.LayerPiece
+	(*NetworkRequest)(nil),         // 244: ecs.v1.NetworkRequest
+	(*NetworkAnswer)(nil),          // 245: ecs.v1.NetworkAnswer
+	nil,                            // 246: ecs.v1.Spec.LabelsEntry
+	nil,                            // 247: ecs.v1.Headers.ByHostEntry
+	nil,                            // 248: ecs.v1.HostHeaders.ValuesEntry
+	nil,                            // 249: ecs.v1.StoredSecret.MetadataEntry
+	nil,                            // 250: ecs.v1.Node.AttributesEntry
+	nil,                            // 251: ecs.v1.BatchItem.CellsEntry
+	nil,                            // 252: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                            // 253: ecs.v1.Pool.AttributesEntry
+	nil,                            // 254: ecs.v1.ChangeSettings.SetEntry
+	nil,                            // 255: ecs.v1.LocalSettings.ValuesEntry
+	nil,                            // 256: ecs.v1.AccessRule.ClaimsEntry
+	nil,                            // 257: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                            // 258: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                            // 259: ecs.v1.SnapshotHeader.BackupPendingEntry
+	nil,                            // 260: ecs.v1.TriesAnswer.TriesEntry
+	nil,                            // 261: ecs.v1.Assignment.IdentityFilesEntry
+	nil,                            // 262: ecs.v1.IdentityFiles.FilesEntry
+	(*ImageManifest_Layer)(nil),    // 263: ecs.v1.ImageManifest.Layer
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	4,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -22717,18 +22901,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 5: ecs.v1.Task.saved:type_name -> ecs.v1.Saved
 	3,   // 6: ecs.v1.Task.paused:type_name -> ecs.v1.Pause
 	2,   // 7: ecs.v1.Task.rollback:type_name -> ecs.v1.Rollback
-	244, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	246, // 8: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	15,  // 9: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	14,  // 10: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	176, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	178, // 11: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	13,  // 12: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	6,   // 13: ecs.v1.Spec.stored_secrets:type_name -> ecs.v1.SecretUse
 	7,   // 14: ecs.v1.Spec.header_rules:type_name -> ecs.v1.HeaderRule
-	161, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
+	163, // 15: ecs.v1.Spec.identities:type_name -> ecs.v1.Identity
 	5,   // 16: ecs.v1.Spec.datasets:type_name -> ecs.v1.DatasetMount
-	245, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
-	246, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
-	247, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
+	247, // 17: ecs.v1.Headers.by_host:type_name -> ecs.v1.Headers.ByHostEntry
+	248, // 18: ecs.v1.HostHeaders.values:type_name -> ecs.v1.HostHeaders.ValuesEntry
+	249, // 19: ecs.v1.StoredSecret.metadata:type_name -> ecs.v1.StoredSecret.MetadataEntry
 	10,  // 20: ecs.v1.SetSecret.secret:type_name -> ecs.v1.StoredSecret
 	18,  // 21: ecs.v1.Attempt.output:type_name -> ecs.v1.AttemptOutput
 	24,  // 22: ecs.v1.AttemptOutput.stdout:type_name -> ecs.v1.Stream
@@ -22739,7 +22923,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	21,  // 27: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	20,  // 28: ecs.v1.Result.refused_hosts:type_name -> ecs.v1.RefusedHost
 	23,  // 29: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	248, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	250, // 30: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	27,  // 31: ecs.v1.Node.set_aside:type_name -> ecs.v1.SetAside
 	29,  // 32: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	31,  // 33: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
@@ -22748,283 +22932,286 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	36,  // 36: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
 	37,  // 37: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
 	38,  // 38: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
-	50,  // 39: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
-	51,  // 40: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
-	52,  // 41: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
-	53,  // 42: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
-	55,  // 43: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
-	54,  // 44: ecs.v1.Command.note_read:type_name -> ecs.v1.NoteRead
-	56,  // 45: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	75,  // 46: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	77,  // 47: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	78,  // 48: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	92,  // 49: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	93,  // 50: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	98,  // 51: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	99,  // 52: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	100, // 53: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	80,  // 54: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	101, // 55: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	102, // 56: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	103, // 57: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	130, // 58: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	52,  // 39: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
+	53,  // 40: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
+	54,  // 41: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
+	55,  // 42: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
+	57,  // 43: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
+	56,  // 44: ecs.v1.Command.note_read:type_name -> ecs.v1.NoteRead
+	58,  // 45: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
+	77,  // 46: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	79,  // 47: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	80,  // 48: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	94,  // 49: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	95,  // 50: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	100, // 51: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	101, // 52: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	102, // 53: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	82,  // 54: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	103, // 55: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	104, // 56: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	105, // 57: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	132, // 58: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	30,  // 59: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	94,  // 60: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	68,  // 61: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	69,  // 62: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	71,  // 63: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	74,  // 64: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	96,  // 60: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	70,  // 61: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	71,  // 62: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	73,  // 63: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	76,  // 64: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
 	41,  // 65: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	82,  // 66: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	83,  // 67: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	84,  // 68: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	87,  // 69: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	89,  // 70: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	62,  // 71: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
-	63,  // 72: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
-	220, // 73: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
-	220, // 74: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
-	224, // 75: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
-	225, // 76: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
-	225, // 77: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
-	232, // 78: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
+	84,  // 66: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	85,  // 67: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	86,  // 68: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	89,  // 69: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	91,  // 70: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	64,  // 71: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	65,  // 72: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	222, // 73: ecs.v1.Command.begin_blob:type_name -> ecs.v1.Blob
+	222, // 74: ecs.v1.Command.finish_blob:type_name -> ecs.v1.Blob
+	226, // 75: ecs.v1.Command.forget_blobs:type_name -> ecs.v1.ForgetBlobs
+	227, // 76: ecs.v1.Command.name_image:type_name -> ecs.v1.ImageName
+	227, // 77: ecs.v1.Command.remove_image:type_name -> ecs.v1.ImageName
+	234, // 78: ecs.v1.Command.set_login:type_name -> ecs.v1.RegistryLogin
 	43,  // 79: ecs.v1.Command.note_saved:type_name -> ecs.v1.NoteSaved
 	44,  // 80: ecs.v1.Command.note_pause_error:type_name -> ecs.v1.NotePauseError
 	45,  // 81: ecs.v1.Command.pause_waiting:type_name -> ecs.v1.PauseWaiting
 	46,  // 82: ecs.v1.Command.resume_sandbox:type_name -> ecs.v1.ResumeSandbox
 	44,  // 83: ecs.v1.Command.note_save_error:type_name -> ecs.v1.NotePauseError
-	49,  // 84: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
+	51,  // 84: ecs.v1.Command.note_rollback_told:type_name -> ecs.v1.NoteRollbackTold
 	39,  // 85: ecs.v1.Command.postpone_pause:type_name -> ecs.v1.PostponePause
 	40,  // 86: ecs.v1.Command.stop_unused:type_name -> ecs.v1.StopUnused
-	227, // 87: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
-	229, // 88: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
-	230, // 89: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
-	231, // 90: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
+	229, // 87: ecs.v1.Command.request_build:type_name -> ecs.v1.Build
+	231, // 88: ecs.v1.Command.start_build:type_name -> ecs.v1.StartBuild
+	232, // 89: ecs.v1.Command.report_build:type_name -> ecs.v1.ReportBuild
+	233, // 90: ecs.v1.Command.end_build:type_name -> ecs.v1.EndBuild
 	42,  // 91: ecs.v1.Command.set_hosts:type_name -> ecs.v1.SetHosts
-	221, // 92: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
-	221, // 93: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
-	222, // 94: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
+	223, // 92: ecs.v1.Command.begin_backup:type_name -> ecs.v1.Backup
+	223, // 93: ecs.v1.Command.advance_backup:type_name -> ecs.v1.Backup
+	224, // 94: ecs.v1.Command.forget_backups:type_name -> ecs.v1.ForgetBackups
 	11,  // 95: ecs.v1.Command.set_secret:type_name -> ecs.v1.SetSecret
-	123, // 96: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
-	125, // 97: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
+	125, // 96: ecs.v1.Command.change_schedule:type_name -> ecs.v1.ChangeSchedule
+	127, // 97: ecs.v1.Command.settle_run:type_name -> ecs.v1.SettleRun
 	47,  // 98: ecs.v1.Command.withdraw_resume:type_name -> ecs.v1.WithdrawResume
 	48,  // 99: ecs.v1.Command.keep_last_save:type_name -> ecs.v1.KeepLastSave
-	95,  // 100: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
-	96,  // 101: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
-	97,  // 102: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
-	124, // 103: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
-	72,  // 104: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
-	73,  // 105: ecs.v1.Command.release_items:type_name -> ecs.v1.ReleaseItems
-	59,  // 106: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
-	85,  // 107: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
-	164, // 108: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
-	107, // 109: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
-	109, // 110: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
-	0,   // 111: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	26,  // 112: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	33,  // 113: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	35,  // 114: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	33,  // 115: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	33,  // 116: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	19,  // 117: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	25,  // 118: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	33,  // 119: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
-	33,  // 120: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
-	7,   // 121: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
-	33,  // 122: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
-	33,  // 123: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
-	33,  // 124: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
-	33,  // 125: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	26,  // 126: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	4,   // 127: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	16,  // 128: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
-	0,   // 129: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	120, // 130: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
-	58,  // 131: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
-	58,  // 132: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
-	60,  // 133: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
-	60,  // 134: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
-	60,  // 135: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
-	66,  // 136: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	249, // 137: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
-	57,  // 138: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	64,  // 139: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	70,  // 140: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	76,  // 141: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	79,  // 142: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	81,  // 143: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	250, // 144: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	12,  // 145: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	86,  // 146: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
-	251, // 147: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
-	252, // 148: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	90,  // 149: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	253, // 150: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	107, // 151: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	107, // 152: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	112, // 153: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	114, // 154: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	104, // 155: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	104, // 156: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	104, // 157: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	110, // 158: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	108, // 159: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
-	254, // 160: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
-	111, // 161: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	111, // 162: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	111, // 163: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	111, // 164: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
-	111, // 165: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
-	113, // 166: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	119, // 167: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	26,  // 168: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 169: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	56,  // 170: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	107, // 171: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	112, // 172: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	114, // 173: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	127, // 174: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	105, // 175: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	106, // 176: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	57,  // 177: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	64,  // 178: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	67,  // 179: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	91,  // 180: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	61,  // 181: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
-	60,  // 182: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
-	220, // 183: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
-	225, // 184: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
-	232, // 185: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
-	227, // 186: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
-	221, // 187: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
-	223, // 188: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
-	10,  // 189: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
-	121, // 190: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
-	116, // 191: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
-	109, // 192: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
-	117, // 193: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
-	118, // 194: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
-	84,  // 195: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	255, // 196: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	256, // 197: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	257, // 198: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
-	86,  // 199: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
-	162, // 200: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
-	122, // 201: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
-	129, // 202: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
-	122, // 203: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
-	0,   // 204: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
-	128, // 205: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	129, // 206: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	122, // 207: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
-	128, // 208: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	258, // 209: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	183, // 210: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	136, // 211: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	137, // 212: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	139, // 213: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	142, // 214: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	140, // 215: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	141, // 216: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	26,  // 217: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	33,  // 218: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	33,  // 219: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
-	159, // 220: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
-	138, // 221: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	33,  // 222: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	19,  // 223: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	25,  // 224: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	33,  // 225: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	150, // 226: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	151, // 227: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	152, // 228: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	158, // 229: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	165, // 230: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	166, // 231: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	167, // 232: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	149, // 233: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	144, // 234: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	145, // 235: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	148, // 236: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	146, // 237: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	159, // 238: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
-	160, // 239: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
-	33,  // 240: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	33,  // 241: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	147, // 242: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	147, // 243: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	147, // 244: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	33,  // 245: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	33,  // 246: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	56,  // 247: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	33,  // 248: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	4,   // 249: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	16,  // 250: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	8,   // 251: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
-	58,  // 252: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
-	259, // 253: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
-	33,  // 254: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
-	33,  // 255: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
-	58,  // 256: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
-	33,  // 257: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
-	33,  // 258: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	33,  // 259: ecs.v1.HostList.token:type_name -> ecs.v1.Token
-	8,   // 260: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
-	33,  // 261: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
-	260, // 262: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
-	163, // 263: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
-	33,  // 264: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	33,  // 265: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	33,  // 266: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	33,  // 267: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	33,  // 268: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	175, // 269: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	176, // 270: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	29,  // 271: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	180, // 272: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 273: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	26,  // 274: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	183, // 275: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	29,  // 276: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 277: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	26,  // 278: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	183, // 279: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	183, // 280: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	183, // 281: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	190, // 282: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	183, // 283: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	183, // 284: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	183, // 285: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	183, // 286: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	183, // 287: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	205, // 288: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
-	33,  // 289: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
-	33,  // 290: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
-	208, // 291: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	33,  // 292: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	209, // 293: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
-	183, // 294: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	114, // 295: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	183, // 296: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	33,  // 297: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	226, // 298: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
-	226, // 299: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
-	228, // 300: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
-	228, // 301: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
-	261, // 302: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
-	33,  // 303: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
-	240, // 304: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
-	33,  // 305: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
-	20,  // 306: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
-	9,   // 307: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
-	88,  // 308: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	90,  // 309: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	133, // 310: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	311, // [311:311] is the sub-list for method output_type
-	311, // [311:311] is the sub-list for method input_type
-	311, // [311:311] is the sub-list for extension type_name
-	311, // [311:311] is the sub-list for extension extendee
-	0,   // [0:311] is the sub-list for field type_name
+	49,  // 100: ecs.v1.Command.note_pause_asked:type_name -> ecs.v1.NotePauseAsked
+	50,  // 101: ecs.v1.Command.clean_up:type_name -> ecs.v1.CleanUp
+	97,  // 102: ecs.v1.Command.rotate_key:type_name -> ecs.v1.RotateKey
+	98,  // 103: ecs.v1.Command.expire_keys:type_name -> ecs.v1.ExpireKeys
+	99,  // 104: ecs.v1.Command.note_key_use:type_name -> ecs.v1.NoteKeyUse
+	126, // 105: ecs.v1.Command.adopt_schedule:type_name -> ecs.v1.AdoptSchedule
+	74,  // 106: ecs.v1.Command.update_batch:type_name -> ecs.v1.UpdateBatch
+	75,  // 107: ecs.v1.Command.release_items:type_name -> ecs.v1.ReleaseItems
+	61,  // 108: ecs.v1.Command.pin_image:type_name -> ecs.v1.PinImage
+	87,  // 109: ecs.v1.Command.set_pools:type_name -> ecs.v1.SetPools
+	166, // 110: ecs.v1.Command.rotate_signing_key:type_name -> ecs.v1.RotateSigningKey
+	109, // 111: ecs.v1.Command.put_access_rule:type_name -> ecs.v1.APIKey
+	111, // 112: ecs.v1.Command.set_block:type_name -> ecs.v1.PersonBlock
+	0,   // 113: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	26,  // 114: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	33,  // 115: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	35,  // 116: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	33,  // 117: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	33,  // 118: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	19,  // 119: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	25,  // 120: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	33,  // 121: ecs.v1.PostponePause.token:type_name -> ecs.v1.Token
+	33,  // 122: ecs.v1.StopUnused.token:type_name -> ecs.v1.Token
+	7,   // 123: ecs.v1.SetHosts.header_rules:type_name -> ecs.v1.HeaderRule
+	33,  // 124: ecs.v1.NoteSaved.token:type_name -> ecs.v1.Token
+	33,  // 125: ecs.v1.NotePauseError.token:type_name -> ecs.v1.Token
+	33,  // 126: ecs.v1.KeepLastSave.token:type_name -> ecs.v1.Token
+	33,  // 127: ecs.v1.NotePauseAsked.token:type_name -> ecs.v1.Token
+	33,  // 128: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	26,  // 129: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	4,   // 130: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	16,  // 131: ecs.v1.Wish.login:type_name -> ecs.v1.Secrets
+	0,   // 132: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	122, // 133: ecs.v1.Batch.timing:type_name -> ecs.v1.ScheduleTiming
+	60,  // 134: ecs.v1.Batch.image_pin:type_name -> ecs.v1.ImagePin
+	60,  // 135: ecs.v1.PinImage.pin:type_name -> ecs.v1.ImagePin
+	62,  // 136: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	62,  // 137: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	62,  // 138: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	68,  // 139: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	251, // 140: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	59,  // 141: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	66,  // 142: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	72,  // 143: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	78,  // 144: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	81,  // 145: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	83,  // 146: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	252, // 147: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	12,  // 148: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	88,  // 149: ecs.v1.SetPools.pools:type_name -> ecs.v1.Pool
+	253, // 150: ecs.v1.Pool.attributes:type_name -> ecs.v1.Pool.AttributesEntry
+	254, // 151: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	92,  // 152: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	255, // 153: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	109, // 154: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	109, // 155: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	114, // 156: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	116, // 157: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	106, // 158: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	106, // 159: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	106, // 160: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	112, // 161: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	110, // 162: ecs.v1.APIKey.rule:type_name -> ecs.v1.AccessRule
+	256, // 163: ecs.v1.AccessRule.claims:type_name -> ecs.v1.AccessRule.ClaimsEntry
+	113, // 164: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	113, // 165: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	113, // 166: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	113, // 167: ecs.v1.Ceilings.hosts:type_name -> ecs.v1.Names
+	113, // 168: ecs.v1.Ceilings.audiences:type_name -> ecs.v1.Names
+	115, // 169: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	121, // 170: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	26,  // 171: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 172: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	58,  // 173: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	109, // 174: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	114, // 175: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	116, // 176: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	129, // 177: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	107, // 178: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	108, // 179: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	59,  // 180: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	66,  // 181: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	69,  // 182: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	93,  // 183: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	63,  // 184: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	62,  // 185: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	222, // 186: ecs.v1.SnapshotRecord.blob:type_name -> ecs.v1.Blob
+	227, // 187: ecs.v1.SnapshotRecord.image_name:type_name -> ecs.v1.ImageName
+	234, // 188: ecs.v1.SnapshotRecord.login:type_name -> ecs.v1.RegistryLogin
+	229, // 189: ecs.v1.SnapshotRecord.build:type_name -> ecs.v1.Build
+	223, // 190: ecs.v1.SnapshotRecord.backup:type_name -> ecs.v1.Backup
+	225, // 191: ecs.v1.SnapshotRecord.held_folder:type_name -> ecs.v1.HeldFolder
+	10,  // 192: ecs.v1.SnapshotRecord.secret:type_name -> ecs.v1.StoredSecret
+	123, // 193: ecs.v1.SnapshotRecord.schedule:type_name -> ecs.v1.Schedule
+	118, // 194: ecs.v1.SnapshotRecord.history:type_name -> ecs.v1.OwnerHistory
+	111, // 195: ecs.v1.SnapshotRecord.person_block:type_name -> ecs.v1.PersonBlock
+	119, // 196: ecs.v1.OwnerHistory.periods:type_name -> ecs.v1.HistoryPeriod
+	120, // 197: ecs.v1.OwnerHistory.failures:type_name -> ecs.v1.HistoryFailure
+	86,  // 198: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	257, // 199: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	258, // 200: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	259, // 201: ecs.v1.SnapshotHeader.backup_pending:type_name -> ecs.v1.SnapshotHeader.BackupPendingEntry
+	88,  // 202: ecs.v1.SnapshotHeader.pools:type_name -> ecs.v1.Pool
+	164, // 203: ecs.v1.SnapshotHeader.signing_keys:type_name -> ecs.v1.SigningKeys
+	124, // 204: ecs.v1.Schedule.runs:type_name -> ecs.v1.ScheduleRun
+	131, // 205: ecs.v1.ScheduleRun.ends:type_name -> ecs.v1.ItemEnds
+	124, // 206: ecs.v1.SettleRun.run:type_name -> ecs.v1.ScheduleRun
+	0,   // 207: ecs.v1.SettleRun.template:type_name -> ecs.v1.Task
+	130, // 208: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	131, // 209: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	124, // 210: ecs.v1.Delivery.run:type_name -> ecs.v1.ScheduleRun
+	130, // 211: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	260, // 212: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	185, // 213: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	138, // 214: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	139, // 215: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	141, // 216: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	144, // 217: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	142, // 218: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	143, // 219: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	26,  // 220: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	33,  // 221: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	33,  // 222: ecs.v1.Hello.ended:type_name -> ecs.v1.Token
+	161, // 223: ecs.v1.Hello.hosts:type_name -> ecs.v1.HostList
+	140, // 224: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	33,  // 225: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	19,  // 226: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	25,  // 227: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	33,  // 228: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	152, // 229: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	153, // 230: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	154, // 231: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	160, // 232: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	167, // 233: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	168, // 234: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	169, // 235: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	151, // 236: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	146, // 237: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	147, // 238: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	150, // 239: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	148, // 240: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	161, // 241: ecs.v1.ControlMessage.hosts:type_name -> ecs.v1.HostList
+	162, // 242: ecs.v1.ControlMessage.identity:type_name -> ecs.v1.IdentityFiles
+	33,  // 243: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	33,  // 244: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	149, // 245: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	149, // 246: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	149, // 247: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	33,  // 248: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	33,  // 249: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	58,  // 250: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	33,  // 251: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	4,   // 252: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	16,  // 253: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	8,   // 254: ecs.v1.Assignment.headers:type_name -> ecs.v1.Headers
+	60,  // 255: ecs.v1.Assignment.image_pin:type_name -> ecs.v1.ImagePin
+	261, // 256: ecs.v1.Assignment.identity_files:type_name -> ecs.v1.Assignment.IdentityFilesEntry
+	33,  // 257: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	33,  // 258: ecs.v1.ImageProposal.token:type_name -> ecs.v1.Token
+	60,  // 259: ecs.v1.ImageProposal.pin:type_name -> ecs.v1.ImagePin
+	33,  // 260: ecs.v1.MoveRequest.token:type_name -> ecs.v1.Token
+	33,  // 261: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	33,  // 262: ecs.v1.HostList.token:type_name -> ecs.v1.Token
+	8,   // 263: ecs.v1.HostList.headers:type_name -> ecs.v1.Headers
+	33,  // 264: ecs.v1.IdentityFiles.token:type_name -> ecs.v1.Token
+	262, // 265: ecs.v1.IdentityFiles.files:type_name -> ecs.v1.IdentityFiles.FilesEntry
+	165, // 266: ecs.v1.SigningKeys.retired:type_name -> ecs.v1.RetiredKey
+	33,  // 267: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	33,  // 268: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	33,  // 269: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	33,  // 270: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	33,  // 271: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	177, // 272: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	178, // 273: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	29,  // 274: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	182, // 275: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 276: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	26,  // 277: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	185, // 278: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	29,  // 279: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 280: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	26,  // 281: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	185, // 282: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 283: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 284: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	192, // 285: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	185, // 286: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 287: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 288: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 289: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	185, // 290: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	207, // 291: ecs.v1.DownloadsAnswer.downloads:type_name -> ecs.v1.AwaitedDownload
+	33,  // 292: ecs.v1.AwaitedDownload.token:type_name -> ecs.v1.Token
+	33,  // 293: ecs.v1.ContainersRequest.only:type_name -> ecs.v1.Token
+	210, // 294: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	33,  // 295: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	211, // 296: ecs.v1.RunningContainer.disk:type_name -> ecs.v1.DiskUse
+	185, // 297: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	116, // 298: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	185, // 299: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	33,  // 300: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	228, // 301: ecs.v1.ImageName.template:type_name -> ecs.v1.ImageTemplate
+	228, // 302: ecs.v1.Build.template:type_name -> ecs.v1.ImageTemplate
+	230, // 303: ecs.v1.Build.log:type_name -> ecs.v1.BuildLine
+	230, // 304: ecs.v1.ReportBuild.lines:type_name -> ecs.v1.BuildLine
+	263, // 305: ecs.v1.ImageManifest.layers:type_name -> ecs.v1.ImageManifest.Layer
+	33,  // 306: ecs.v1.SaveRequest.token:type_name -> ecs.v1.Token
+	242, // 307: ecs.v1.SavedPiece.base:type_name -> ecs.v1.SavedBase
+	33,  // 308: ecs.v1.NetworkRequest.token:type_name -> ecs.v1.Token
+	20,  // 309: ecs.v1.NetworkAnswer.refused_hosts:type_name -> ecs.v1.RefusedHost
+	9,   // 310: ecs.v1.Headers.ByHostEntry.value:type_name -> ecs.v1.HostHeaders
+	90,  // 311: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	92,  // 312: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	135, // 313: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	314, // [314:314] is the sub-list for method output_type
+	314, // [314:314] is the sub-list for method input_type
+	314, // [314:314] is the sub-list for extension type_name
+	314, // [314:314] is the sub-list for extension extendee
+	0,   // [0:314] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -23105,6 +23292,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_SettleRun)(nil),
 		(*Command_WithdrawResume)(nil),
 		(*Command_KeepLastSave)(nil),
+		(*Command_NotePauseAsked)(nil),
+		(*Command_CleanUp)(nil),
 		(*Command_RotateKey)(nil),
 		(*Command_ExpireKeys)(nil),
 		(*Command_NoteKeyUse)(nil),
@@ -23117,9 +23306,9 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_PutAccessRule)(nil),
 		(*Command_SetBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[72].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[110].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[115].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[74].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[112].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[117].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -23147,8 +23336,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_History)(nil),
 		(*SnapshotRecord_PersonBlock)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[127].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[135].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[129].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[137].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -23156,8 +23345,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[136].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[143].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[138].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[145].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -23173,8 +23362,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_Hosts)(nil),
 		(*ControlMessage_Identity)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[167].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[174].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[169].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[176].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -23185,7 +23374,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   262,
+			NumMessages:   264,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -83,7 +83,7 @@ func (d *density) measureSandboxes(ctx context.Context, o options, c *cluster) e
 	}
 	boxes := &idlers{create: c.createE2B, processes: c.processGroups,
 		command: func(ctx context.Context, id string) error { return runHi(ctx, c.api.Sandbox(id)) },
-		remove:  func(ctx context.Context, id string) error { return c.api.Sandbox(id).Close(ctx) }}
+		remove:  func(ctx context.Context, id string) error { return c.api.Sandbox(id).Kill(ctx) }}
 	if err := d.measure(ctx, o, boxes); err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (c *cluster) timeWithoutHarm(ctx context.Context, do func() error) (float64
 	if err := runHi(ctx, short); err != nil {
 		return 0, fmt.Errorf("the task with a short lease: %w", err)
 	}
-	return took, short.Close(ctx)
+	return took, short.Kill(ctx)
 }
 
 // processGroups includes the agent's templates and warm containers.

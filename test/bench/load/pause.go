@@ -159,7 +159,7 @@ func (s *changedSandbox) close(ctx context.Context) error {
 		if file, err := box.Stat(ctx, changedFile); err != nil || file.Size != changedMiB<<20 {
 			return errors.Join(fmt.Errorf("sandbox %s lacks the changes", box.ID()), err)
 		}
-		if err := box.Close(ctx); err != nil {
+		if err := box.Kill(ctx); err != nil {
 			return err
 		}
 	}

@@ -21,7 +21,7 @@ func (c *revived) checkImages(ctx context.Context, t *testing.T) {
 	box, err := c.client.OpenSandbox(ctx, api.TaskRequest{Image: "ecs.internal/committed"})
 	must(t, "start the committed image", err)
 	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": "paused"})
-	must(t, "close the sandbox", box.Close(ctx))
+	must(t, "close the sandbox", box.Kill(ctx))
 }
 
 // checkTemplate starts the template of testdata/e2b-template.json, which the release has built.
@@ -48,7 +48,7 @@ func (c *revived) checkTemplate(ctx context.Context, t *testing.T) {
 	must(t, "pause the template's sandbox", err)
 	call(http.MethodPost, "/sandboxes/"+box.ID()+"/connect", `{"timeout": 60}`)
 	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "deleted": "pushed", "copied": "copied", "started": "variable"})
-	must(t, "close the sandbox", box.Close(ctx))
+	must(t, "close the sandbox", box.Kill(ctx))
 }
 
 // checkLogin pulls a private image with the login that the script record has stored.

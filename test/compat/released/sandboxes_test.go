@@ -84,7 +84,7 @@ func (c *revived) checkRevocation(ctx context.Context, t *testing.T) {
 			return ""
 		})
 	}
-	must(t, "close the sandbox", box.Close(ctx))
+	must(t, "close the sandbox", box.Kill(ctx))
 }
 
 // checkHosts resumes the sandbox that has lost its container with the cluster. It must have the files of its last
@@ -99,7 +99,7 @@ func (c *revived) checkHosts(ctx context.Context, t *testing.T) {
 	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": hostsSandbox})
 	installShell(ctx, t, box)
 	hostlist.Check(ctx, t, box, "a.listed.invalid", "dropped.invalid")
-	must(t, "close the sandbox", box.Close(ctx))
+	must(t, "close the sandbox", box.Kill(ctx))
 	if out, err := c.try("--context", "listed", "run", "--allow-host", "dropped.invalid", images.Demo, "true"); err == nil || !strings.Contains(out, "*.listed.invalid") {
 		t.Errorf("got %v and %q for a host that the key may not reach, want a refusal that names its list", err, out)
 	}
@@ -120,7 +120,7 @@ func (c *revived) checkPeriodicSave(ctx context.Context, t *testing.T) {
 	hasFiles(ctx, t, box, map[string]string{"pushed": "pushed", "written": savedSandbox})
 	installShell(ctx, t, box)
 	c.checkSecrets(ctx, t, box)
-	must(t, "close the sandbox", box.Close(ctx))
+	must(t, "close the sandbox", box.Kill(ctx))
 }
 
 // untilPaused returns the recorded sandbox with an idempotency key once the cluster has noticed the loss of its container.

@@ -95,5 +95,5 @@ func TestSparseFilesReachOnlyAgentsThatCanUnpackThem(t *testing.T) {
 		must(t, "upgrade "+n.Name, n.install(ctx, fresh))
 		wantOutput(huge.Name, n, want)
 	}
-	must(t, "close the sandbox", box.Close(ctx))
+	must(t, "close the sandbox", box.Kill(ctx))
 }

@@ -171,7 +171,7 @@ func (m *mixed) travel(ctx context.Context, boxes []*traveller, route ...*node) 
 		m.resume(ctx, next, boxes)
 	}
 	for _, box := range boxes {
-		must(m.t, "end a sandbox", box.Close(ctx))
+		must(m.t, "end a sandbox", box.Kill(ctx))
 	}
 }
 

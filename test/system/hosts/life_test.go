@@ -89,7 +89,7 @@ func pause(t *testing.T, s stage) {
 		b.prints(t, hello, "curl -sS https://site.test")
 		b.prints(t, unresolved, "curl -sS other.test")
 	}
-	must(t, forks[0].Close(t.Context()))
+	must(t, forks[0].Kill(t.Context()))
 	s.sawOnlyTheSite(t)
 
 	s.says(t, 0, "", "pause "+b.ID())
@@ -177,6 +177,6 @@ func flood(t *testing.T, s stage) {
 	if excess.Load() > 0 {
 		t.Errorf("the server got %d connections beyond the first %d", excess.Load(), mostOpen)
 	}
-	must(t, loud.Close(t.Context()))
+	must(t, loud.Kill(t.Context()))
 	harness.Within(t, time.Minute, "the connections end with their task", func() bool { return open.Load() == 0 })
 }

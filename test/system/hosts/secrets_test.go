@@ -129,7 +129,7 @@ func closedAtTheEnd(t *testing.T, sandbox *api.Sandbox) box {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		must(t, sandbox.Close(ctx))
+		must(t, sandbox.Kill(ctx))
 	})
 	return box{sandbox}
 }
