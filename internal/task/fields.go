@@ -73,6 +73,9 @@ var Fields = []Field{
 	{Name: "save_every", Since: 9, Used: func(t *Task) bool { return t.Spec.SaveEvery != 0 }, AnyAgent: true},
 	// The leader decides whether a kill fails a task, and every agent reports the kills.
 	{Name: "allow_oom_kills", Since: 11, Used: func(t *Task) bool { return t.Spec.AllowOOMKills }, AnyAgent: true},
+	// It is a default, which must not keep a sandbox from any node. Callers get a warning if the agent cannot save.
+	{Name: "on_deadline", Since: 11, Used: func(t *Task) bool { return t.Spec.PauseByDefault },
+		Clear: func(t *Task) { t.Spec.PauseByDefault = false }, AnyAgent: true},
 	{Name: "auto_resume", Since: 8, Used: func(t *Task) bool { return t.Spec.AutoResume }, AnyAgent: true},
 	{Name: "public_ports", Since: 8, Used: func(t *Task) bool { return len(t.Spec.PublicPorts) > 0 }, AnyAgent: true},
 	{Name: "port_host", Since: 8, Used: func(t *Task) bool { return t.Spec.PortHost != "" }, AnyAgent: true},

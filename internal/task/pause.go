@@ -1,7 +1,6 @@
 package task
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -61,8 +60,11 @@ type Saved struct {
 	// Running means that the files are from a periodic save, a commit or a fork, after which the container goes on.
 	Running bool
 	// Cause is that of the last save that was not Running, or empty if there was none.
-	Cause   PauseCause
-	Attempt int
+	Cause PauseCause
+	// EarlierPause is the result of PausedFor for the save that this one has replaced. It is set only with
+	// Spec.PauseByDefault.
+	EarlierPause PauseCause
+	Attempt      int
 	// Freeze orders the saves of one attempt. Its agent gives a later one a higher number.
 	Freeze int64
 	// Busy means that a save for a pause or a move has found processes of the user; see sandbox.HasWork.
@@ -70,9 +72,12 @@ type Saved struct {
 }
 
 // KeepsDeadline reports whether a sandbox has saved files only because it was moved or saved while it ran, and its owner
-// expects it to end at its deadline. It then expires at that deadline if the loss of its container pauses it before.
+// has not asked for a pause at its deadline. If the loss of its container pauses it, it expires as if it had run until then.
 func (t *Task) KeepsDeadline() bool {
-	return t.Saved != nil && (t.Saved.Cause == PauseMove || t.Saved.NeverPaused()) && !t.Spec.PauseAtDeadline
+	if t.Saved == nil || t.Spec.PauseAtDeadline || t.KeepsEarlierPause() {
+		return false
+	}
+	return t.Saved.Cause == PauseMove || t.Saved.NeverPaused()
 }
 
 // NeverPaused reports whether the sandbox was never saved for a pause or a move.
@@ -90,10 +95,13 @@ func (t *Task) SavedWhileRunning() bool {
 
 // Expires returns when a paused sandbox ends. The task must be paused.
 func (t *Task) Expires() time.Time {
-	if t.KeepsDeadline() {
-		return t.lastDeadline()
+	switch {
+	case !t.KeepsDeadline():
+		return t.Paused.Since.Add(t.PausedTimeout())
+	case t.PausesByDefault():
+		return t.lastDeadline().Add(t.PausedTimeout())
 	}
-	return t.Paused.Since.Add(cmp.Or(t.Spec.Timeouts.Paused, DefaultPaused))
+	return t.lastDeadline()
 }
 
 // EndedSaved reports whether the attempt with a number has ended with all its files saved.
@@ -119,7 +127,7 @@ func (t *Task) NotesResume() bool { return t.PauseWanted || t.IsResuming() && le
 
 // PausesAtDeadline reports whether the task has a container that is to be saved at its deadline.
 func (t *Task) PausesAtDeadline() bool {
-	return t.Spec.PauseAtDeadline && t.Live() != nil && t.StopAs == ""
+	return t.StopAs == "" && (t.Spec.PauseAtDeadline && t.Live() != nil || t.PausesByDefault() && t.State == Running)
 }
 
 // ResumesOnCall reports whether the task is paused, and a call into it resumes it. Before log version 9, a loss left
@@ -134,7 +142,7 @@ func (t *Task) NeedsResume() bool { return t.Paused != nil && !t.ResumesOnCall()
 // PauseAllowance returns how long a sandbox may run beyond its deadline while it cannot be paused. It depends on
 // the run limit, so that a pause that is made to fail is no way round a ceiling.
 func (s *Spec) PauseAllowance() time.Duration {
-	if !s.PauseAtDeadline {
+	if !s.PauseAtDeadline && !s.PauseByDefault {
 		return 0
 	}
 	return min(max(s.Timeouts.Run, 5*time.Minute), time.Hour)

@@ -102,6 +102,9 @@ type Spec struct {
 	Idle bool
 	// PauseAtDeadline pauses an idle task at its deadline instead of ending it. With AutoResume, a call into it resumes it.
 	PauseAtDeadline, AutoResume bool
+	// PauseByDefault means that the owner of a sandbox has not chosen what happens at its deadline, and that the cluster
+	// had an object store. See Task.PausesByDefault.
+	PauseByDefault bool
 	// SaveEvery is how often the files of a running sandbox are saved. Zero means never.
 	SaveEvery time.Duration
 	// PublicPorts are served at their HTTP addresses without a link. The port 0 stands for all.
@@ -414,7 +417,7 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 			setDefault(&s.Timeouts.Total, s.Timeouts.Run)
 		}
 		setDefault(&s.Timeouts.Total, min(DefaultIdleTotal, s.Timeouts.Run))
-		if s.PauseAtDeadline { // the run limit would end it without a pause
+		if s.PauseAtDeadline || s.PauseByDefault { // the run limit would end it without a pause
 			s.Timeouts.Total = min(s.Timeouts.Total, s.Timeouts.Run)
 		}
 		setDefault(&s.Timeouts.Grace, NoGrace) // it has no program that needs time to end

@@ -52,6 +52,7 @@ package version
 //	   a stopped batch can end its waiting items; a prewarm request names its key; E2B's tokens end with a login;
 //	   the runs of a schedule have its time zone; other batches of its name are not among its runs;
 //	   another key's schedule is replaced only on request; a client's clean-up keeps a paused sandbox;
+//	   sandboxes are paused at their deadline by default, and those files do not count towards stored bytes;
 //	   a move or an automatic pause that ends processes is a rollback; an expired task names a withdrawn data set
 //
 // Those up to 10 are released, and so cannot change. A new stored field, a new command or another effect

@@ -52,7 +52,7 @@ const (
 	// HeaderRepeatedAfter marks a request to start a command whose earlier try got no clear answer. Its value is the time
 	// since that try began, such as "1.5s". After a pause or a move in that time, the command is not started again.
 	HeaderRepeatedAfter = "X-ECS-Repeated-After"
-	// HeaderWarning, in the response to a call into a sandbox, says that the sandbox's saves are failing, and why.
+	// HeaderWarning, in the response to a call into a sandbox, says that the sandbox's files cannot be saved, and why.
 	HeaderWarning = "X-ECS-Warning"
 	// HeaderWarningEvents, with the value "true", asks for ExecEvent.Warning. Earlier clients fail on such an event.
 	HeaderWarningEvents = "X-ECS-Warning-Events"

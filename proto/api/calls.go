@@ -49,7 +49,7 @@ func (c *Client) Submit(ctx context.Context, r TaskRequest, o SubmitOptions) (*T
 	began := time.Now()
 	t, err := fetchOrNil[Task](ctx, c, call{method: http.MethodPost, path: "/v2/tasks", query: waiting(o.Wait),
 		header: header, body: body, wait: o.Wait})
-	for err == nil && !t.Finished() {
+	for err == nil && !t.Finished() && !t.PausedUnasked() {
 		left := o.Wait - time.Since(began)
 		if left < earlier {
 			break

@@ -3955,7 +3955,7 @@ components:
             `entrypoint`, `stdin`, `open_stdin`, `tty` or `retry`, and is not allowed in a batch. A sandbox has other
             defaults in `timeouts`: `total` is 1h, `run` is the longest time that the key may ask for, and `grace` is
             0s.
-        on_deadline: {enum: [end, pause], description: 'What happens to a sandbox at its `deadline`. The default is `end`. With `pause`, the sandbox is paused as by `POST /v2/tasks/{id}/pause`, which needs an object store. With both `pause` and `auto_resume`, a sandbox that is in use (see `timeouts.idle`) gets a later deadline instead, as far as `timeouts.run` and the quota on run time allow. For this purpose, the sandbox still counts as in use for a period after its last call. The period is the duration with which the deadline was last set. It is at least 2s, and at most `timeouts.idle`, or at most 5m if the sandbox has no idle timeout.'}
+        on_deadline: {enum: [end, pause], description: 'What happens to a sandbox at its `deadline`. With `end`, the sandbox ends and its files are deleted. Without this field, the sandbox is paused if the cluster can save it, and its files stay for its `retention`. These files do not count towards the quota on stored bytes, but have a limit of their own (the setting `max_default_pauses`). A sandbox with `outputs` or a `webhook` ends instead, unless it has been paused before. If the sandbox cannot be saved, the response to its submission has a `warning`. With `pause`, the sandbox is paused as by `POST /v2/tasks/{id}/pause`, which needs an object store. With both `pause` and `auto_resume`, a sandbox that is in use (see `timeouts.idle`) gets a later deadline instead, as far as `timeouts.run` and the quota on run time allow. For this purpose, the sandbox still counts as in use for a period after its last call. The period is the duration with which the deadline was last set. It is at least 2s, and at most `timeouts.idle`, or at most 5m if the sandbox has no idle timeout.'}
         auto_resume: {type: boolean, description: 'If the sandbox is paused, a call on its commands, files or ports resumes the sandbox, instead of failing with the error `paused`.'}
         save_every: {$ref: '#/components/schemas/Duration', description: 'How often the changed files of a running sandbox are saved, so that the sandbox can resume after the loss of its machine. The interval is at least `1s`, and `0s` turns these saves off. The field needs `idle` and an object store. The default is `5m` if `on_deadline` is `pause`, and otherwise `0s`. The first save comes in the second half of the first interval. After a slow save, the next save waits for as long as the slow save took, up to 5 minutes. Unless `on_deadline` is `pause`, saves stop while the owner has used over three quarters of its quota on stored bytes.'}
         public_ports: {type: array, maxItems: 64, items: {type: integer, minimum: 0, maximum: 65535}, description: 'The ports that anybody may reach at their HTTP addresses, without a secret link. 0 stands for all ports. This field needs `exec` or `idle`, and the cluster''s setting `allow_public_ports`.'}
@@ -4015,8 +4015,8 @@ components:
             pull: {$ref: '#/components/schemas/Duration', description: How long pulling the image may take. The default is 5m.}
             run: {$ref: '#/components/schemas/Duration', description: How long the program may run. The default is 5m.}
             total: {$ref: '#/components/schemas/Duration', description: 'How long the whole task may take, with all its attempts. By default there is no limit.'}
-            paused: {$ref: '#/components/schemas/Duration', description: 'How long a sandbox may stay paused before it ends and its files are deleted. The default is 720h (30 days), and the maximum is 8760h.'}
-            idle: {$ref: '#/components/schemas/Duration', description: 'How long a sandbox may be unused before it ends, or before it is paused if `on_deadline` is `pause`. The value is from 1s to 168h, and by default there is no idle timeout. If this field is set, the default of `total` is the value of `run`. A sandbox is in use while a client waits for a command or for code, or has a terminal or a connection to a port open. It is also in use during file calls, commits and forks. Background processes, watches and periodic saves do not count as use. Neither does reading the task, its metrics, or its lists of commands and processes. The idle time starts again at a resume, at a move and at a restart of the agent.'}
+            paused: {$ref: '#/components/schemas/Duration', description: 'How long a sandbox may stay paused before it ends and its files are deleted. The default is 720h (30 days), or the value of `retention` if nobody has ever asked for a pause. The maximum is 8760h.'}
+            idle: {$ref: '#/components/schemas/Duration', description: 'How long a sandbox may be unused before it is paused or ends, as `on_deadline` says. The value is from 1s to 168h, and by default there is no idle timeout. If this field is set, the default of `total` is the value of `run`. A sandbox is in use while a client waits for a command or for code, or has a terminal or a connection to a port open. It is also in use during file calls, commits and forks. Background processes, watches and periodic saves do not count as use. Neither does reading the task, its metrics, or its lists of commands and processes. The idle time starts again at a resume, at a move and at a restart of the agent.'}
             grace: {$ref: '#/components/schemas/Duration', description: 'How long the program may run after its `stop_signal` before it is killed. The default is 10s, and the maximum is 1h. 0s kills the program at once. The grace period ends early if the task''s lease expires.'}
         stop_signal: {type: string, description: 'The signal that the program gets when the task reaches `timeouts.run` or `timeouts.total`, or is cancelled. Give the signal''s name or number. The default is the image''s STOPSIGNAL, or SIGTERM if the image has none. Only the main process gets the signal.'}
         retry:
@@ -4235,7 +4235,7 @@ components:
         offset: {type: integer, description: The position of the piece in its stream}
         encoding: {enum: [utf-8, base64], description: The encoding of `data`}
         data: {type: string, description: 'Up to about 32 KiB of output. A piece of text ends with a whole character, unless the remaining bytes of that character take more than 2 s to arrive.'}
-        warning: {type: string, description: 'Says that the sandbox''s saves have begun to fail, and why. Only a request with the header `X-ECS-Warning-Events` gets this event.'}
+        warning: {type: string, description: 'Says that the sandbox''s files cannot be saved, and why. Only a request with the header `X-ECS-Warning-Events` gets this event.'}
         exit: {$ref: '#/components/schemas/Exec', description: 'The command with its exit code. Only the last line has this field, once the command has ended.'}
         error: {$ref: '#/components/schemas/Problem', description: Why the output cannot be followed any longer}
     ExecInput:
@@ -4333,7 +4333,7 @@ components:
         warning: {type: string, description: 'Why the task may not do what was meant, even if it succeeds. For example, an `ENTRYPOINT` in shell form drops arguments, and requests through a proxy get no added headers. The text is for people.'}
         hint: {type: string, description: 'A guess at what a failed program may have lacked, based on what the program wrote to stderr. The text is for people, and is absent in lists and events.'}
         stopping: {$ref: '#/components/schemas/Outcome', description: 'If an unfinished task is being stopped, the outcome that it was asked to end with'}
-        deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded`, unless it has finished before. `timeouts.total` sets the deadline, and `POST /v2/tasks/{id}/deadline` moves it. With `on_deadline`, the task may be paused instead, or get a later deadline if it is in use at that time. A paused task has no deadline.'}
+        deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded`, unless it has finished before. `timeouts.total` sets the deadline, and `POST /v2/tasks/{id}/deadline` moves it. A sandbox may be paused instead (see `on_deadline`), or get a later deadline if it is in use at that time. A paused task has no deadline.'}
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error'}
         output_incomplete: {type: boolean, description: 'Some of the output that was requested inline or followed is no longer available, so the response is incomplete. This includes output of an earlier attempt.'}
@@ -4409,6 +4409,7 @@ components:
             lost: The sandbox's container was lost, and so were all changes after `saved_at`.
             resume_failed: The sandbox could not be resumed, for example because no node had capacity within `timeouts.queue`.
         reason: {type: string, description: 'More about the cause, as human-readable text'}
+        unasked: {type: boolean, description: 'No caller has asked for this pause, not even with `on_deadline`. A request that waits for the end of the task returns at such a pause, and clients should then stop waiting.'}
     Rollback:
       type: object
       additionalProperties: false
@@ -4560,6 +4561,7 @@ components:
         exec: {type: boolean, description: 'Commands can be run in the container while the task runs'}
         idle: {type: boolean, description: 'The task is a sandbox, which has no program of its own'}
         on_deadline: {enum: [pause], description: 'The task is paused at its deadline. If the field is absent, the task ends at its deadline.'}
+        pause_by_default: {type: boolean, description: '`on_deadline` is `pause` although the request has not chosen a value'}
         auto_resume: {type: boolean, description: 'A call on the commands, files or ports of the paused sandbox resumes the sandbox'}
         save_every: {$ref: '#/components/schemas/Duration', description: 'How often the files of the running sandbox are saved. If the field is absent, there are no periodic saves.'}
         public_ports: {type: array, items: {type: integer}, description: 'The ports that anybody may reach without a secret link. 0 stands for all ports.'}
@@ -5992,6 +5994,7 @@ components:
         owner: {type: string, description: 'The owner, which is `team:NAME` or the id of an API key'}
         name: {type: string, description: 'If the owner is an API key, the name of that key'}
         stored_bytes: {type: integer, description: How many bytes of output and files the owner's tasks and batches keep now}
+        default_pause_bytes: {type: integer, description: 'How many bytes the sandboxes keep that were paused by default. They are no part of `stored_bytes`.'}
         max_stored: {$ref: '#/components/schemas/Size', description: The owner's quota on stored bytes}
         total: {$ref: '#/components/schemas/UsageFigures', description: The sum over all days of the report}
         days: {type: array, items: {$ref: '#/components/schemas/UsageFigures'}, description: 'The usage on each day, oldest first. Days on which the owner used nothing are left out.'}

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 )
@@ -39,6 +40,9 @@ type Pause struct {
 	SavedAt time.Time `json:"saved_at"` // of the files with which it resumes
 	Cause   string    `json:"cause"`
 	Reason  string    `json:"reason"`
+	// Unasked means that no caller has asked for this pause, not even with TaskRequest.OnDeadline. Client.Wait ends
+	// at such a pause.
+	Unasked bool `json:"unasked,omitempty"`
 }
 
 // Rollback describes the last time that a sandbox lost its container, and went back to saved files. The first command, file call,
@@ -72,6 +76,16 @@ func (t *Task) Status() string {
 		return StatePaused
 	}
 	return t.State
+}
+
+// PausedUnasked reports whether the task is paused with Pause.Unasked.
+func (t *Task) PausedUnasked() bool { return t.Paused != nil && t.Paused.Unasked }
+
+// errPausedUnasked ends the wait for a sandbox that would otherwise last until its files expire.
+func errPausedUnasked(t *Task) error {
+	detail := fmt.Sprintf("%s; its files are kept until %s, and `ecsctl resume %s` starts it from them",
+		t.Paused.Reason, t.Paused.Expires.UTC().Format(time.RFC3339), t.ID)
+	return &Problem{Code: CodePaused, Status: http.StatusConflict, Title: "The sandbox is paused", Task: t.ID, Detail: detail}
 }
 
 // LastAttempt returns the number of the latest attempt, or 0 if there is none. A sandbox lists only its last Attempts.

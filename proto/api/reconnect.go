@@ -63,15 +63,19 @@ func (r *Reconnection) goesOn(ctx context.Context) bool {
 const waitAtOnce = 50 * time.Second
 
 // Wait returns the task once it has finished, however long that takes; only ctx ends the
-// wait, or a service that does not answer any more. It never cancels the task.
+// wait, or a service that does not answer any more. It never cancels the task. If a sandbox is paused
+// unasked, as at its deadline, Wait returns it together with an error that has CodePaused.
 func (c *Client) Wait(ctx context.Context, id string) (t *Task, err error) {
 	for poll := (longPoll{hold: waitAtOnce}); ; {
 		err = poll.ask(ctx, func(wait, patience time.Duration) (news bool, err error) {
 			t, err = fetchOrNil[Task](ctx, c, call{method: http.MethodGet, path: taskPath(id), query: waiting(wait), wait: wait, timeout: patience})
-			return err == nil && t.Finished(), err
+			return err == nil && (t.Finished() || t.PausedUnasked()), err
 		})
-		if err != nil || t.Finished() {
+		switch {
+		case err != nil || t.Finished():
 			return t, err
+		case t.PausedUnasked():
+			return t, errPausedUnasked(t)
 		}
 	}
 }

@@ -30,7 +30,8 @@ func (c *Client) Sandbox(id string) *Sandbox { return &Sandbox{client: c, id: id
 const closeWithin = 5 * time.Second
 
 // OpenSandbox submits a task without a program of its own (TaskRequest.Idle), and waits until it
-// runs. The task ends with Close, or at its deadline. In a full cluster it waits for room until ctx or
+// runs. The task ends with Close. TaskRequest.OnDeadline says what happens at its deadline, and a warning says if its
+// files cannot be kept then; see WithWarnings. In a full cluster it waits for room until ctx or
 // r.Timeouts.Queue ends, and the error then says what was short. See also WithWaitNotice.
 func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, error) {
 	r.Idle = true
@@ -38,6 +39,7 @@ func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, erro
 	if err != nil {
 		return nil, err
 	}
+	c.warnings.note(t.ID, t.Warning)
 	s := &Sandbox{client: c, id: t.ID, opened: true}
 	if _, err := s.Commands(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWithin)

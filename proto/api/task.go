@@ -45,7 +45,8 @@ type TaskRequest struct {
 	// Idle means that the task has no program of its own, and runs until it is cancelled or reaches its
 	// deadline. It implies Exec and at_most_once. Timeouts.Total is then one hour by default.
 	Idle bool `json:"idle,omitempty"`
-	// OnDeadline is OnDeadlineEnd (the default) or OnDeadlinePause, which needs Idle and an object store.
+	// OnDeadline is OnDeadlineEnd, or OnDeadlinePause, which needs Idle and an object store. By default, a sandbox is
+	// paused if the cluster can save it, and its files stay for its Retention. Otherwise it ends, and Task.Warning says so.
 	OnDeadline string `json:"on_deadline,omitempty"`
 	// AutoResume makes a call into a paused task resume it. It needs Idle. With OnDeadlinePause, the
 	// deadline moves while the task is in use.
@@ -162,9 +163,10 @@ type Timeouts struct {
 	// Grace is how long the program may run after its stop signal before it is killed. Nil is
 	// the default, 10s; with 0 there is no signal.
 	Grace *Duration `json:"grace,omitempty"`
-	// Paused is how long an idle task may be paused before it ends. The default is 30 days.
+	// Paused is how long an idle task may be paused before it ends. The default is 30 days, or the task's Retention
+	// if nobody has ever asked for its pause.
 	Paused Duration `json:"paused,omitzero"`
-	// Idle is how long a sandbox may be unused before it ends, or is paused with OnDeadlinePause: from 1s to 168h, or 0 for no
+	// Idle is how long a sandbox may be unused before it ends or is paused, as OnDeadline says: from 1s to 168h, or 0 for no
 	// limit. If it is set, the default of Total is Run instead of an hour.
 	Idle Duration `json:"idle,omitzero"`
 }
@@ -233,7 +235,8 @@ type Spec struct {
 	AwaitFiles      bool              `json:"await_files,omitempty"`
 	Exec            bool              `json:"exec,omitempty"`
 	Idle            bool              `json:"idle,omitempty"`
-	OnDeadline      string            `json:"on_deadline,omitempty"` // pause, or absent for end
+	OnDeadline      string            `json:"on_deadline,omitempty"`      // pause, or absent for end
+	PauseByDefault  bool              `json:"pause_by_default,omitempty"` // OnDeadline is pause although the request has not chosen that
 	AutoResume      bool              `json:"auto_resume,omitempty"`
 	SaveEvery       Duration          `json:"save_every,omitzero"`
 	PublicPorts     []int             `json:"public_ports,omitempty"`

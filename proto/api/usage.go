@@ -19,12 +19,14 @@ type UsageReport struct {
 
 // OwnerUsage is the usage of a team, or of a key without a team.
 type OwnerUsage struct {
-	Owner       string       `json:"owner"`
-	Name        string       `json:"name,omitempty"`      // of a key
-	StoredBytes int64        `json:"stored_bytes"`        // output and files that its tasks and batches keep now
-	MaxStored   Size         `json:"max_stored,omitzero"` // the ceiling on those
-	Total       UsageFigures `json:"total"`
-	Days        []DayUsage   `json:"days,omitempty"` // oldest first, without days on which nothing was used
+	Owner       string `json:"owner"`
+	Name        string `json:"name,omitempty"`      // of a key
+	StoredBytes int64  `json:"stored_bytes"`        // output and files that its tasks and batches keep now
+	MaxStored   Size   `json:"max_stored,omitzero"` // the ceiling on those
+	// DefaultPauseBytes is the size of the sandboxes that were paused by default. It is no part of StoredBytes.
+	DefaultPauseBytes int64        `json:"default_pause_bytes,omitzero"`
+	Total             UsageFigures `json:"total"`
+	Days              []DayUsage   `json:"days,omitempty"` // oldest first, without days on which nothing was used
 }
 
 // DayUsage is the usage of one owner on one day.

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// WithWarnings has warn called when a call of a Sandbox learns that the sandbox's saves are failing. The call itself is
-// not affected. warn is called once for each new text, possibly by several goroutines. Without this option, the text
-// goes to the default logger of log/slog.
+// WithWarnings has warn called with the Task.Warning that OpenSandbox gets, and when a call of a Sandbox learns that
+// its files cannot be saved. The call itself is not affected. warn is called once for each new text, possibly by
+// several goroutines. Without this option, the text goes to the default logger of log/slog.
 func WithWarnings(warn func(text string)) Option { return func(c *Client) { c.warnings.warn = warn } }
 
 // Warning returns the warning of the latest call into the sandbox, or "" if it had none. See WithWarnings.

@@ -51,7 +51,7 @@ var (
 		Resources.GPUs Datasets.Name Datasets.Path`)
 	// notInShape take effect later, or outside the container.
 	notInShape = strings.Fields(`Stored.Platform Stored.NeedsHoles Pull Command Entrypoint Env Workdir User StopSignal Exec
-		PauseAtDeadline AutoResume Timeouts.Paused PublicPorts PortHost AllowHosts HostsVersion
+		PauseAtDeadline PauseByDefault AutoResume Timeouts.Paused PublicPorts PortHost AllowHosts HostsVersion
 		Resources.MemoryReservation Resources.PidsReservation SaveEvery
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace Timeouts.Idle
 		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
@@ -65,7 +65,7 @@ var (
 
 // notParsed are the fields of task.Spec that a control node sets itself.
 var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
-	"AwaitMachine Stored.NeedsHoles StoredSecrets.Hosts " +
+	"AwaitMachine PauseByDefault Stored.NeedsHoles StoredSecrets.Hosts " +
 	"Identities.HasDefault Identities.TokenURL Identities.HeadersOnly " +
 	"HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 
@@ -143,7 +143,7 @@ var notAudited = []exception{
 	{`Spec.Timeouts.Queue Spec.Timeouts.Pull Spec.Timeouts.Run Spec.Timeouts.Total Spec.Timeouts.Grace Spec.Timeouts.Paused
 		Spec.Timeouts.Idle Spec.InfrastructureRetries Spec.ProgramRetries Spec.RetryExitCodes Spec.RetryBackoff Spec.Delivery
 		Spec.Lease Spec.Priority Spec.Retention Spec.PauseAtDeadline Spec.AutoResume Spec.SaveEvery DefaultSaveEvery
-		Spec.AwaitMachine Spec.Placement.Zones Spec.Placement.Spread
+		Spec.PauseByDefault Spec.AwaitMachine Spec.Placement.Zones Spec.Placement.Spread
 		Spec.Placement.Constraints.Label Spec.Placement.Constraints.Values Spec.Placement.Constraints.Not`,
 		"they say when, where and how long a task runs, and not what it may do"},
 	{"Spec.Pull Spec.HasAuth Spec.Stored.Digest Spec.Stored.Platform Spec.Stored.Saved Spec.Stored.NeedsHoles",

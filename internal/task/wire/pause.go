@@ -24,7 +24,7 @@ func fromSaved(s *task.Saved) *ecsv1.Saved {
 		return nil
 	}
 	return &ecsv1.Saved{Digest: s.Digest, Platform: s.Platform, At: FromTime(s.At), Cause: string(s.Cause), Attempt: int32(s.Attempt), Freeze: s.Freeze,
-		Running: s.Running, Busy: s.Busy}
+		Running: s.Running, Busy: s.Busy, EarlierPause: string(s.EarlierPause)}
 }
 
 func toSaved(m *ecsv1.Saved) *task.Saved {
@@ -32,7 +32,8 @@ func toSaved(m *ecsv1.Saved) *task.Saved {
 		return nil
 	}
 	return &task.Saved{Digest: m.GetDigest(), Platform: m.GetPlatform(), At: ToTime(m.GetAt()), Cause: task.PauseCause(m.GetCause()),
-		Attempt: int(m.GetAttempt()), Freeze: m.GetFreeze(), Running: m.GetRunning(), Busy: m.GetBusy()}
+		Attempt: int(m.GetAttempt()), Freeze: m.GetFreeze(), Running: m.GetRunning(), Busy: m.GetBusy(),
+		EarlierPause: task.PauseCause(m.GetEarlierPause())}
 }
 
 func fromRollback(r *task.Rollback) *ecsv1.Rollback {

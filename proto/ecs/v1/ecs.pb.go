@@ -417,8 +417,9 @@ type Saved struct {
 	Cause         string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
 	Attempt       int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Freeze        int64                  `protobuf:"varint,6,opt,name=freeze,proto3" json:"freeze,omitempty"`
-	Running       bool                   `protobuf:"varint,260,opt,name=running,proto3" json:"running,omitempty"` // since log version 9
-	Busy          bool                   `protobuf:"varint,7,opt,name=busy,proto3" json:"busy,omitempty"`         // since log version 11
+	Running       bool                   `protobuf:"varint,260,opt,name=running,proto3" json:"running,omitempty"`                            // since log version 9
+	Busy          bool                   `protobuf:"varint,7,opt,name=busy,proto3" json:"busy,omitempty"`                                    // since log version 11
+	EarlierPause  string                 `protobuf:"bytes,8,opt,name=earlier_pause,json=earlierPause,proto3" json:"earlier_pause,omitempty"` // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -507,6 +508,13 @@ func (x *Saved) GetBusy() bool {
 		return x.Busy
 	}
 	return false
+}
+
+func (x *Saved) GetEarlierPause() string {
+	if x != nil {
+		return x.EarlierPause
+	}
+	return ""
 }
 
 // Rollback describes the last time that a sandbox went back to its saved files; see task.Rollback.
@@ -739,6 +747,7 @@ type Spec struct {
 	Datasets              []*DatasetMount        `protobuf:"bytes,420,rep,name=datasets,proto3" json:"datasets,omitempty"`                                             // since log version 10
 	Gpus                  int64                  `protobuf:"varint,421,opt,name=gpus,proto3" json:"gpus,omitempty"`                                                    // since log version 10
 	AllowOomKills         bool                   `protobuf:"varint,460,opt,name=allow_oom_kills,json=allowOomKills,proto3" json:"allow_oom_kills,omitempty"`           // since log version 11
+	PauseByDefault        bool                   `protobuf:"varint,475,opt,name=pause_by_default,json=pauseByDefault,proto3" json:"pause_by_default,omitempty"`        // since log version 11
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1343,6 +1352,13 @@ func (x *Spec) GetGpus() int64 {
 func (x *Spec) GetAllowOomKills() bool {
 	if x != nil {
 		return x.AllowOomKills
+	}
+	return false
+}
+
+func (x *Spec) GetPauseByDefault() bool {
+	if x != nil {
+		return x.PauseByDefault
 	}
 	return false
 }
@@ -18829,11 +18845,13 @@ type Blob struct {
 	Platform      string                 `protobuf:"bytes,9,opt,name=platform,proto3" json:"platform,omitempty"`
 	ChangedAt     int64                  `protobuf:"varint,10,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	Lost          bool                   `protobuf:"varint,11,opt,name=lost,proto3" json:"lost,omitempty"`
-	TarBytes      int64                  `protobuf:"varint,12,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"`       // since log version 9
-	Changes       bool                   `protobuf:"varint,13,opt,name=changes,proto3" json:"changes,omitempty"`                         // since log version 9
-	Added         uint64                 `protobuf:"varint,14,opt,name=added,proto3" json:"added,omitempty"`                             // the index of the entry that completed it; since log version 9
-	Holes         int64                  `protobuf:"varint,15,opt,name=holes,proto3" json:"holes,omitempty"`                             // since log version 10
-	NeedsHoles    bool                   `protobuf:"varint,16,opt,name=needs_holes,json=needsHoles,proto3" json:"needs_holes,omitempty"` // since log version 10
+	TarBytes      int64                  `protobuf:"varint,12,opt,name=tar_bytes,json=tarBytes,proto3" json:"tar_bytes,omitempty"`          // since log version 9
+	Changes       bool                   `protobuf:"varint,13,opt,name=changes,proto3" json:"changes,omitempty"`                            // since log version 9
+	Added         uint64                 `protobuf:"varint,14,opt,name=added,proto3" json:"added,omitempty"`                                // the index of the entry that completed it; since log version 9
+	Holes         int64                  `protobuf:"varint,15,opt,name=holes,proto3" json:"holes,omitempty"`                                // since log version 10
+	NeedsHoles    bool                   `protobuf:"varint,16,opt,name=needs_holes,json=needsHoles,proto3" json:"needs_holes,omitempty"`    // since log version 10
+	Unasked       bool                   `protobuf:"varint,17,opt,name=unasked,proto3" json:"unasked,omitempty"`                            // since log version 11
+	AskedLayers   int32                  `protobuf:"varint,18,opt,name=asked_layers,json=askedLayers,proto3" json:"asked_layers,omitempty"` // since log version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18978,6 +18996,20 @@ func (x *Blob) GetNeedsHoles() bool {
 		return x.NeedsHoles
 	}
 	return false
+}
+
+func (x *Blob) GetUnasked() bool {
+	if x != nil {
+		return x.Unasked
+	}
+	return false
+}
+
+func (x *Blob) GetAskedLayers() int32 {
+	if x != nil {
+		return x.AskedLayers
+	}
+	return 0
 }
 
 // Backup is the record of a backup; see state.Backup. Since log version 9.
@@ -20841,7 +20873,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"held_since\x18F \x01(\x03R\theldSince\x12\x1f\n" +
 	"\vreleased_at\x18G \x01(\x03R\n" +
 	"releasedAt\x12\x19\n" +
-	"\bheld_for\x18H \x01(\x03R\aheldFor\"\xc2\x01\n" +
+	"\bheld_for\x18H \x01(\x03R\aheldFor\"\xe7\x01\n" +
 	"\x05Saved\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x12\x0e\n" +
@@ -20850,7 +20882,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aattempt\x18\x05 \x01(\x05R\aattempt\x12\x16\n" +
 	"\x06freeze\x18\x06 \x01(\x03R\x06freeze\x12\x19\n" +
 	"\arunning\x18\x84\x02 \x01(\bR\arunning\x12\x12\n" +
-	"\x04busy\x18\a \x01(\bR\x04busy\"\x8f\x01\n" +
+	"\x04busy\x18\a \x01(\bR\x04busy\x12#\n" +
+	"\rearlier_pause\x18\b \x01(\tR\fearlierPause\"\x8f\x01\n" +
 	"\bRollback\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x03R\x02to\x12\x18\n" +
@@ -20862,7 +20895,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xfb\x15\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa6\x16\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -20961,7 +20994,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"identities\x121\n" +
 	"\bdatasets\x18\xa4\x03 \x03(\v2\x14.ecs.v1.DatasetMountR\bdatasets\x12\x13\n" +
 	"\x04gpus\x18\xa5\x03 \x01(\x03R\x04gpus\x12'\n" +
-	"\x0fallow_oom_kills\x18\xcc\x03 \x01(\bR\rallowOomKills\x1a9\n" +
+	"\x0fallow_oom_kills\x18\xcc\x03 \x01(\bR\rallowOomKills\x12)\n" +
+	"\x10pause_by_default\x18\xdb\x03 \x01(\bR\x0epauseByDefault\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
@@ -22437,7 +22471,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\arefusal\x18\x03 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\"5\n" +
 	"\x0eDiscardRequest\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\x0f\n" +
-	"\rDiscardAnswer\"\x9f\x03\n" +
+	"\rDiscardAnswer\"\xdc\x03\n" +
 	"\x04Blob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -22457,7 +22491,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05added\x18\x0e \x01(\x04R\x05added\x12\x14\n" +
 	"\x05holes\x18\x0f \x01(\x03R\x05holes\x12\x1f\n" +
 	"\vneeds_holes\x18\x10 \x01(\bR\n" +
-	"needsHoles\"\x85\x02\n" +
+	"needsHoles\x12\x18\n" +
+	"\aunasked\x18\x11 \x01(\bR\aunasked\x12!\n" +
+	"\fasked_layers\x18\x12 \x01(\x05R\vaskedLayers\"\x85\x02\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x0e\n" +
