@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -104,15 +105,79 @@ func TestContextOfADevCluster(t *testing.T) {
 	current("production")
 }
 
-// Scripts on a control node set only the key and its secret.
-func TestAKeyWithoutAnAddressIsForThisMachine(t *testing.T) {
+func TestAKeyWithoutAnAddressIsForTheCurrentContext(t *testing.T) {
 	s, home := clitest.NewService(t), t.TempDir()
-	if i := inHome(home, "ECS_ENDPOINT="+s.URL, "ECS_KEY=k", "ECS_SECRET=s"); i.Run([]string{"context", "add", "one"}) != 0 {
+	key := []string{"ECS_KEY=k", "ECS_SECRET=s"}
+	urls, _, _, _, err := inHome(home, key...).Target.Access()
+	if err != nil || !slices.Equal(urls, []string{cli.DefaultEndpoint}) {
+		t.Errorf("without a context: got %v, %v, want the default endpoint", urls, err)
+	}
+	if _, err := clusterfiles.Init(home+"/ca", "test", time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	authority := filepath.Join(home, "ca", clusterfiles.CACert)
+	add := []string{"context", "add", "one", "--endpoint", s.URL, "--ca-cert", authority, "--credentials", home + "/missing"}
+	if i := inHome(home); i.Run(add) != 0 {
 		t.Fatal(i.Err)
 	}
-	urls, key, secret, _, err := inHome(home, "ECS_KEY=a", "ECS_SECRET=b").Target.Access()
-	if err != nil || len(urls) != 1 || urls[0] != cli.DefaultEndpoint || key != "a" || secret != "b" {
-		t.Errorf("got %v, %s, %s, %v, want the default endpoint", urls, key, secret, err)
+	withFlags := inHome(home)
+	withFlags.Target.Key, withFlags.Target.Secret = "k", "s"
+	for _, i := range []*clitest.Invocation{withFlags, inHome(home, key...)} {
+		urls, key, _, roots, err := i.Target.Access()
+		if err != nil || !slices.Equal(urls, []string{s.URL}) || key != "k" || roots == nil {
+			t.Errorf("got %v, %s, %v, want the context's address and its authority", urls, key, err)
+		}
+	}
+}
+
+func TestAContextIsUsedForEverySpellingOfItsEndpoints(t *testing.T) {
+	home := t.TempDir()
+	add := []string{"context", "add", "one", "--endpoint", "http://a/,https://B.example:443/ecs,http://[::1]:8448"}
+	if i := inHome(home, "ECS_KEY=k", "ECS_SECRET=s"); i.Run(add) != 0 {
+		t.Fatal(i.Err)
+	}
+	for endpoint, want := range map[string]bool{
+		"http://a": true, "a": true, "HTTP://A:80//": true, "https://b.example/ecs/, a": true, "[::1]:8448/": true,
+		"https://a": false, "a:443": false, "a,c": false, "https://b.example": false, "https://b.example/ECS": false,
+		"[::1]": false, "a@c": false,
+	} {
+		if _, key, _, _, err := inHome(home, "ECS_ENDPOINT="+endpoint).Target.Access(); (key == "k") != want {
+			t.Errorf("%s: got the key %q and %v, want the context's key: %v", endpoint, key, err, want)
+		}
+	}
+}
+
+func TestTheFilesOfAContextAreReadAsEditorsSaveThem(t *testing.T) {
+	home := t.TempDir()
+	if _, err := clusterfiles.Init(home+"/ca", "test", time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	certificate, err := os.ReadFile(filepath.Join(home, "ca", clusterfiles.CACert))
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(home, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("ca.crt", "\ufeff"+string(certificate))
+	add := []string{"context", "add", "one", "--ca-cert", home + "/ca.crt", "--credentials", home + "/key"}
+	if i := inHome(home); i.Run(add) != 0 {
+		t.Fatal(i.Err)
+	}
+	for _, text := range []string{"\ufeffk:s\r\n", "\xff\xfek\x00:\x00s\x00", "\n k : s \n\n"} {
+		write("key", text)
+		if _, key, secret, _, err := inHome(home).Target.Access(); key != "k" || secret != "s" {
+			t.Errorf("%q: got %q, %q and %v", text, key, secret, err)
+		}
+	}
+	for _, text := range []string{"", "hunter2", "k:hunter2\nother:key"} {
+		write("key", text)
+		_, _, _, _, err := inHome(home).Target.Access()
+		if err == nil || !strings.Contains(err.Error(), "key must contain one line") || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: got %v, want the file's name and its form, without its content", text, err)
+		}
 	}
 }
 

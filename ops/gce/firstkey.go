@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"ecs/control/auth"
 	"ecs/internal/atomicfile"
@@ -29,18 +28,11 @@ func (d *Deployment) Local() LocalFiles {
 
 // FirstKey reads the first admin key. Key is "" if there is no file.
 func (l LocalFiles) FirstKey() (c clusterfiles.Credentials, err error) {
-	text, err := os.ReadFile(l.KeyFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return c, nil
+	c, err = clusterfiles.ReadCredentials(l.KeyFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return c, fmt.Errorf("read the first admin key: %w: restore it, or use the key of another admin in ECS_KEY and ECS_SECRET", err)
 	}
-	if err != nil {
-		return c, fmt.Errorf("read the first admin key: %w", err)
-	}
-	key, secret, ok := strings.Cut(strings.TrimSpace(string(text)), ":")
-	if !ok || key == "" || secret == "" {
-		return c, fmt.Errorf("%s does not contain KEY:SECRET: restore it, or use the key of another admin in ECS_KEY and ECS_SECRET", l.KeyFile)
-	}
-	return clusterfiles.Credentials{Key: key, Secret: secret}, nil
+	return c, nil
 }
 
 // drawFirstKey returns the first admin key, and creates it if there is none.

@@ -18,7 +18,9 @@ func Command(e *cli.Env) *cobra.Command {
 	c := cli.Group("context", "Choose the cluster that ecsctl uses", contextList(e), contextUse(e), contextShow(e), contextAdd(e), contextRemove(e))
 	c.Long = "A context is a cluster with its addresses and an API key. `ecsctl dev up` saves one. The\n" +
 		"variables ECS_ENDPOINT, ECS_KEY, ECS_SECRET and ECS_CA_CERT override the current\n" +
-		"context. The flag --context overrides the variables, and the other flags override everything."
+		"context. The flag --context overrides the variables, and the other flags override everything.\n" +
+		"A key without an endpoint goes to the context's cluster. With an endpoint that the context\n" +
+		"does not have, the context is ignored, unless --context names it."
 	return c
 }
 

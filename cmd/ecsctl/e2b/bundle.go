@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"ecs/cmd/ecsctl/internal/cli"
-	"ecs/internal/atomicfile"
 )
 
 // bundleVariable names the certificates that Python trusts. They replace the system's, so the cluster's CA alone would break all other HTTPS.
@@ -24,7 +23,7 @@ const separator = "\n# The CA of an ECS cluster, added by ecsctl e2b env\n"
 
 // writeBundle stores the certificates that the user trusts together with the cluster's CA, and returns the file's path.
 func writeBundle(vars cli.Vars, caFile string) (string, error) {
-	ca, err := os.ReadFile(caFile)
+	ca, err := cli.ReadCertificates(caFile)
 	if err != nil {
 		return "", err
 	}
@@ -40,10 +39,7 @@ func writeBundle(vars cli.Vars, caFile string) (string, error) {
 	// The name does not depend on the CA itself, so that each new dev cluster replaces the file of the last one.
 	sum := sha256.Sum256(slices.Concat(trusted, []byte(caFile)))
 	path := filepath.Join(dir, fmt.Sprintf("certificates-%x.pem", sum[:8]))
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", err
-	}
-	return path, atomicfile.Write(path, slices.Concat(trusted, []byte(separator), ca), 0o644)
+	return path, cli.WriteSettings(path, slices.Concat(trusted, []byte(separator), ca), 0o644)
 }
 
 func readTrusted(vars cli.Vars) ([]byte, error) {

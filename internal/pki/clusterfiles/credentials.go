@@ -6,8 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
+	"unicode"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"ecs/internal/text/textfile"
 )
 
 // Credentials are an API key and its secret.
@@ -25,6 +29,24 @@ func NewCredentials() Credentials {
 
 // String returns key:secret.
 func (c Credentials) String() string { return c.Key + ":" + c.Secret }
+
+// ReadCredentials reads a file with KEY:SECRET, as any editor saves it. Its errors never quote the file's content.
+func ReadCredentials(file string) (Credentials, error) {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return Credentials{}, err
+	}
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return Credentials{}, fmt.Errorf("%s: %w", file, err)
+	}
+	key, secret, _ := strings.Cut(string(text), ":")
+	c := Credentials{Key: strings.TrimSpace(key), Secret: strings.TrimSpace(secret)}
+	if c.Key == "" || c.Secret == "" || strings.ContainsFunc(c.String(), unicode.IsControl) {
+		return Credentials{}, fmt.Errorf("%s must contain one line with KEY:SECRET, and nothing else", file)
+	}
+	return c, nil
+}
 
 // AppendHtpasswd adds keys with bcrypt hashes of their secrets to an htpasswd file. A new
 // file is readable only by its owner.

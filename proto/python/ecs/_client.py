@@ -42,15 +42,15 @@ class Client:
     Arguments take precedence over environment variables. The variables take precedence over ecsctl's current context,
     which is a saved endpoint and API key.
 
-    - `endpoint` (`ECS_ENDPOINT`) has the URLs of the control nodes, as a list or separated by commas. If you configure
-      only a key and a secret, the endpoint is `http://127.0.0.1:8448`.
+    - `endpoint` (`ECS_ENDPOINT`) has the URLs of the control nodes, as a list or separated by commas. The default is
+      that of the current context, also for another key. Without a context, it is `http://127.0.0.1:8448`.
     - `key` and `secret` (`ECS_KEY`, `ECS_SECRET`) are the API key.
     - `ca_cert` (`ECS_CA_CERT`) is a file with the cluster's CA certificate, which replaces the system's CAs.
     - `context` (`ECS_CONTEXT`) names a context of ecsctl. If you pass this argument, the environment variables are
       ignored.
     - `patience` is the number of seconds for which a request is retried while no control node can serve it.
 
-    If you set an endpoint that differs from the context's endpoint, the client ignores the context, so that the
+    If you set an endpoint that is not among the context's endpoints, the client ignores the context, so that the
     context's secret does not reach another cluster by accident. The context's key goes to another endpoint only if you
     pass both `context` and `endpoint` as arguments. The client uses an `http://` proxy in `HTTPS_PROXY` or
     `HTTP_PROXY`, except for loopback addresses and the hosts in `NO_PROXY`. The client never follows redirects.

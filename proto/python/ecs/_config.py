@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import contextlib
 import dataclasses
 import difflib
@@ -33,7 +34,7 @@ class Access:
 
     def serves(self, other: Access) -> bool:
         """Report whether this is the same key for the same cluster."""
-        return self.key == other.key and not set(self.endpoints).isdisjoint(other.endpoints)
+        return self.key == other.key and not _normal(self.endpoints).isdisjoint(_normal(other.endpoints))
 
 
 def resolve(
@@ -51,10 +52,8 @@ def resolve(
     secret = secret or given.get("ECS_SECRET", "")
     name = context or given.get("ECS_CONTEXT", "")
 
-    saved: dict[str, Any] = {}
-    if name or endpoints or not (key and secret):  # a key without an address is for the control node on this machine
-        saved = _read_context(variables, name)
-    if endpoints and not context and endpoints != split_endpoints(saved.get("endpoints", "")):
+    saved = _read_context(variables, name)
+    if not context and not _normal(endpoints) <= _normal(split_endpoints(saved.get("endpoints", ""))):
         saved = {}  # the secret of a context is never sent to another cluster
     _check_context(saved, needs_endpoints=not endpoints)
     if not key and not secret:
@@ -91,6 +90,24 @@ def split_endpoints(endpoints: str | Sequence[str]) -> list[str]:
     return [re.sub("://.*@", "://", url if "://" in url else "http://" + url) for url in urls]
 
 
+def _normal(endpoints: Sequence[str]) -> set[str]:
+    """Return URLs as they are compared: scheme and host in lower case, without a default port or a final slash."""
+    urls = set()
+    for url in endpoints:
+        scheme, _, rest = url.partition("://")
+        host, slash, path = rest.partition("/")
+        scheme = scheme.lower()
+        host = host.lower().removesuffix(":443" if scheme == "https" else ":80")
+        urls.add(f"{scheme}://{host}{slash}{path}".rstrip("/"))
+    return urls
+
+
+def _read_text(path: Path) -> str:
+    """Read a file as editors save it. On Windows they write a byte-order mark, which tells UTF-8 from UTF-16."""
+    is_utf16 = path.read_bytes().startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return path.read_text("utf-16" if is_utf16 else "utf-8-sig")
+
+
 def _is_valid(url: str) -> bool:
     try:
         parts = urllib.parse.urlsplit(url)
@@ -112,7 +129,7 @@ def _read_context(variables: Mapping[str, str], name: str) -> dict[str, Any]:
     """Return the context of that name, or else the current one. It is empty if there is no current one."""
     path = _contexts_file(variables)
     try:
-        file = _mapping(_yaml.parse(path.read_text("utf-8-sig")) if path else None)
+        file = _mapping(_yaml.parse(_read_text(path)) if path else None)
         name = name or str(file.get("current", ""))
         contexts = _mapping(file.get("contexts"))
         for typed, meant in _misspelt(file, ("current", "contexts")):
@@ -163,8 +180,11 @@ def _mapping(value: object) -> dict[str, Any]:
 def _credentials(context: dict[str, Any]) -> tuple[str, str]:
     if not context.get("credentials"):
         return context.get("key", ""), context.get("secret", "")
+    path = Path(context["credentials"])
     try:
-        key, _, secret = Path(context["credentials"]).read_text("utf-8-sig").strip().partition(":")
+        key, _, secret = (part.strip() for part in _read_text(path).partition(":"))
     except (OSError, ValueError) as error:
         raise ConfigError(f"the key of the context can't be read: {error}") from None
+    if not key or not secret or re.search(r"[\x00-\x1f]", key + secret):
+        raise ConfigError(f"{path} must contain one line with KEY:SECRET, and nothing else")
     return key, secret

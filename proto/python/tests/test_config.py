@@ -42,7 +42,11 @@ class Precedence(Case):
             ({}, {"context": "short"}, Access(["http://c:1"], "k", "\xe4\t")),
             ({**KEY, "ECS_ENDPOINT": "x:1", "ECS_CA_CERT": "x"}, {"context": "2024"}, PROD),
             ({"ECS_ENDPOINT": "a:1, b:1"}, {}, DEV),
-            (KEY, {}, Access([DEFAULT_ENDPOINT], "k", "s")),
+            ({"ECS_ENDPOINT": "HTTP://B:1/"}, {}, Access(["HTTP://B:1"], DEV.key, DEV.secret, DEV.ca_cert)),
+            ({"ECS_ENDPOINT": "https://prod:1", "ECS_CONTEXT": "2024"}, {}, PROD),
+            (KEY, {}, Access(DEV.endpoints, "k", "s", DEV.ca_cert)),
+            ({}, {"key": "k", "secret": "s"}, Access(DEV.endpoints, "k", "s", DEV.ca_cert)),
+            ({**KEY, "XDG_CONFIG_HOME": str(self.dir / "none")}, {}, Access([DEFAULT_ENDPOINT], "k", "s")),
             ({**KEY, "ECS_CONTEXT": "2024"}, {}, Access(PROD.endpoints, "k", "s")),
             ({**KEY, "ECS_ENDPOINT": "http://u:p@x:1", "ECS_CA_CERT": "c"}, {}, Access(["http://x:1"], "k", "s", "c")),
             ({**KEY, "ECS_ENDPOINT": "x:1"}, {"endpoint": ["y:1"], "secret": "t"}, Access(["http://y:1"], "k", "t")),
@@ -51,8 +55,19 @@ class Precedence(Case):
                 self.assertEqual(self.resolve(variables, **arguments), want)
 
     def test_the_secret_of_a_context_goes_to_no_other_cluster(self):
-        with self.assertRaisesRegex(ecs.ConfigError, "secret are required"):
-            self.resolve({"ECS_ENDPOINT": "http://other:1"})
+        for endpoint in "http://other:1", "a:1,other:1", "https://a:1", "a", "a:1/path":
+            with self.assertRaisesRegex(ecs.ConfigError, "secret are required"):
+                self.resolve({"ECS_ENDPOINT": endpoint})
+
+    def test_a_file_of_credentials_is_read_as_editors_save_it(self):
+        for encoding in "utf-8-sig", "utf-16":
+            (self.dir / "prod.key").write_bytes("\r\nprod: s:1 \r\n".encode(encoding))
+            self.assertEqual(self.resolve({}, context="2024"), PROD)
+        for text in "", "hunter2", "prod:hunter2\nother:key":
+            (self.dir / "prod.key").write_text(text)
+            with self.assertRaisesRegex(ecs.ConfigError, "prod.key must contain one line") as raised:
+                self.resolve({}, context="2024")
+            self.assertNotIn("hunter2", str(raised.exception))
 
     def test_mistakes_are_named(self):
         with self.assertRaisesRegex(ecs.ConfigError, "no context nope"):

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/atomicfile"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/text"
 	"ecs/internal/text/textfile"
 )
@@ -49,6 +49,15 @@ func (c Context) checkSpelling() error {
 		return errors.New("it has an unknown setting, but no address: write that as endpoints: [URL]")
 	}
 	return nil
+}
+
+// credentials returns the context's key and its secret, which may be empty.
+func (c Context) credentials() (key, secret string, err error) {
+	if c.Credentials == "" {
+		return c.Key, c.Secret, nil
+	}
+	read, err := clusterfiles.ReadCredentials(c.Credentials)
+	return read.Key, read.Secret, err
 }
 
 // Contexts is the content of the user's file contexts.yaml.
@@ -116,7 +125,7 @@ func ChangeContexts(vars Vars, change func(*Contexts) error) error {
 	}
 	data, err := yaml.Marshal(f)
 	if err == nil {
-		err = atomicfile.Write(path, data, 0o600)
+		err = WriteSettings(path, data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save the contexts: %w", err)

@@ -21,11 +21,12 @@ const (
 func lockFile(path string) (unlock func(), err error) {
 	dir, lock := filepath.Dir(path), path+".lock"
 	for began := time.Now(); time.Since(began) < 3*lockAbandonedAfter; time.Sleep(lockPause) {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		if err := makeSettingsDir(dir); err != nil {
 			return nil, err
 		}
 		file, err := os.OpenFile(lock, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err == nil {
+			inheritOwner(lock)
 			_ = file.Close() // Nothing was written.
 			return func() {
 				_ = os.Remove(lock)    // If this fails, the next process removes the lock once it is old.

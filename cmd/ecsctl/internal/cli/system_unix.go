@@ -16,6 +16,15 @@ const (
 	errRefused    = syscall.ECONNREFUSED
 )
 
+// ownerToKeep returns the owner of a file if that is another user, and this process runs as root.
+func ownerToKeep(path string) (uid, gid int, ok bool) {
+	var info unix.Stat_t
+	if os.Geteuid() != 0 || unix.Stat(path, &info) != nil {
+		return 0, 0, false
+	}
+	return int(info.Uid), int(info.Gid), info.Uid != 0
+}
+
 // dieOf ends the process by a signal. It returns only if that fails.
 func dieOf(s syscall.Signal) {
 	signal.Reset(s)

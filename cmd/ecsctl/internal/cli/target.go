@@ -5,12 +5,12 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"os"
-	"slices"
-	"strings"
 
 	"github.com/spf13/pflag"
 
+	"ecs/internal/text/textfile"
 	"ecs/proto/api"
 )
 
@@ -18,7 +18,7 @@ import (
 const DefaultEndpoint = "http://127.0.0.1:8448"
 
 // Target chooses the cluster that a command works with. Flags take precedence over environment
-// variables, and those take precedence over the current context.
+// variables, and those take precedence over the current context. A key alone replaces only the context's key.
 type Target struct {
 	// Endpoint, Key, Secret and CACert are the values of the global flags. They may be empty.
 	Endpoint, Key, Secret, CACert string
@@ -47,7 +47,9 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 	key, secret = t.given(t.Key, "ECS_KEY"), t.given(t.Secret, "ECS_SECRET")
 	isSaved := key == "" && secret == ""
 	if isSaved {
-		key, secret = t.context.Key, t.context.Secret
+		if key, secret, err = t.context.credentials(); err != nil {
+			return nil, "", "", nil, fmt.Errorf("read the key of context %s: %w", t.contextName, err)
+		}
 	}
 	if key == "" || secret == "" {
 		return nil, "", "", nil, Usagef("an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret (`ecsctl dev status` prints those of a dev cluster on this machine)")
@@ -130,9 +132,6 @@ func (t *Target) useContext() error {
 		return err
 	}
 	name, endpoint := t.given(t.contextFlag, "ECS_CONTEXT"), t.given(t.Endpoint, "ECS_ENDPOINT")
-	if name == "" && endpoint == "" && t.given(t.Key, "ECS_KEY") != "" && t.given(t.Secret, "ECS_SECRET") != "" {
-		return nil // a key without an address is for the control node on this machine
-	}
 	if name = cmp.Or(name, f.Current); name == "" {
 		return nil
 	}
@@ -140,18 +139,11 @@ func (t *Target) useContext() error {
 	if !known {
 		return Usagef("there is no context %s: `ecsctl context ls` lists them, and `ecsctl context use NAME` chooses one", name)
 	}
-	if endpoint != "" && t.contextFlag == "" && !slices.Equal(splitEndpoints(endpoint), splitEndpoints(strings.Join(c.Endpoints, ","))) {
+	if endpoint != "" && t.contextFlag == "" && !c.hasEndpoints(endpoint) {
 		return nil
 	}
 	if err := c.checkSpelling(); err != nil {
 		return Usagef("context %s in %s: %w", name, contextsPath(t.vars), err)
-	}
-	if c.Credentials != "" {
-		text, err := os.ReadFile(c.Credentials)
-		if err != nil {
-			return fmt.Errorf("read the key of context %s: %w", name, err)
-		}
-		c.Key, c.Secret, _ = strings.Cut(strings.TrimSpace(string(text)), ":")
 	}
 	t.context, t.contextName = c, name
 	return nil
@@ -159,7 +151,7 @@ func (t *Target) useContext() error {
 
 // ReadRoots reads the certificate authorities that may have signed the service's certificate.
 func ReadRoots(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
+	text, err := ReadCertificates(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the service's CA certificate: %w", err)
 	}
@@ -170,18 +162,12 @@ func ReadRoots(file string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// splitEndpoints splits a list of URLs, in which a host alone means http://host. It removes a user
-// and password from each URL: requests carry the API key instead, and messages print endpoints.
-func splitEndpoints(list string) []string {
-	var urls []string
-	for e := range strings.SplitSeq(list, ",") {
-		if e = strings.TrimSpace(e); e == "" {
-			continue
-		}
-		if !strings.Contains(e, "://") {
-			e = "http://" + e
-		}
-		urls = append(urls, withoutLogin(e))
+// ReadCertificates returns the text of a PEM file, without the byte-order mark that would hide its first certificate.
+func ReadCertificates(file string) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
 	}
-	return urls
+	defer f.Close()
+	return io.ReadAll(textfile.NewReader(f))
 }
