@@ -13,7 +13,11 @@
 // The turns of a batch with a rate are not replicated, so a new leader first waits for one interval. Items become tasks
 // at most a second before their turns, so that they do not occupy nodes. A batch halts in the log entry that records
 // the decisive failure. While a batch is paused or above a lowered limit or rate, the state holds its waiting tasks
-// outside the queue, and a paused batch gives no turns.
+// outside the queue.
+//
+// An item that is ready on its node, but whose turn is not near, gives the node back and is held too. The leader stops
+// its attempt, and only the agent's report that the program has not started returns it, so it cannot run twice. The
+// held items of a batch with a rate enter the queue again as new ones do, at most a second before their turns.
 //
 // # Results
 //

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"ecs/control/state"
+	"ecs/internal/task"
 )
 
 const (
@@ -22,14 +23,15 @@ const (
 // occupy nodes and use up their time limits while they wait for their turns.
 type pace struct {
 	*line
-	fed *rate.Limiter
+	fed *rate.Limiter // only the feeder uses it
 }
 
-func newPace(b *state.Batch) pace {
-	return pace{
-		line: &line{front: make(chan struct{}, 1)},
-		fed:  rate.NewLimiter(rate.Limit(b.Rate), itemsWithin(b, feedAtOnce)),
-	}
+func newPace(b *state.Batch) *pace {
+	return &pace{line: &line{front: make(chan struct{}, 1)}, fed: newLimiter(b)}
+}
+
+func newLimiter(b *state.Batch) *rate.Limiter {
+	return rate.NewLimiter(rate.Limit(b.Rate), itemsWithin(b, feedAtOnce))
 }
 
 // intervalOf returns the least time between two turns of a batch, or 0 if it has no rate.
@@ -43,8 +45,8 @@ func intervalOf(b *state.Batch) time.Duration {
 // itemsWithin returns how many items of a batch may start within a time. It is at least 1.
 func itemsWithin(b *state.Batch, d time.Duration) int { return int(math.Ceil(b.Rate * d.Seconds())) }
 
-// allows returns how many items may become tasks now. If there are none, it also returns when to ask again.
-func (p pace) allows(b *state.Batch, now time.Time) (n int, pause time.Duration) {
+// allows returns how many items may enter the queue now. If there are none, it also returns when to ask again.
+func (p *pace) allows(b *state.Batch, now time.Time) (n int, pause time.Duration) {
 	if p.fed.Limit() != rate.Limit(b.Rate) { // the batch was updated
 		p.fed.SetLimitAt(now, rate.Limit(b.Rate))
 		p.fed.SetBurstAt(now, itemsWithin(b, feedAtOnce))
@@ -70,6 +72,33 @@ func (f *feeder) startPaced(b *state.Batch, items *Items, n int, now time.Time) 
 	cmd := f.start(b, items, min(n, allowed))
 	p.fed.AllowN(now, startedBy(cmd))
 	return cmd
+}
+
+// releasePaced returns the command that puts those held items back into the queue whose turns are near, or nil.
+func (f *feeder) releasePaced(sn *state.Snapshot, b *state.Batch, now time.Time) state.Command {
+	if b.Releasable() == 0 || !sn.ReleasesAtRate(b) {
+		return nil
+	}
+	var held []task.ID
+	underWay := false
+	for t := range sn.OpenItems(b) {
+		underWay = underWay || t.InQueue() || t.State == task.Assigned
+		if t.Held() && len(held) < min(b.Releasable(), maxStarted) {
+			held = append(held, t.ID)
+		}
+	}
+	p := f.turns.Load().of(b)
+	if !underWay {
+		// The limiter may have counted an item that was held before it used its turn. That turn is still free.
+		p.fed = newLimiter(b)
+	}
+	allowed, pause := p.allows(b, now)
+	if f.pause = min(f.pause, pause); allowed <= 0 {
+		return nil
+	}
+	held = held[:min(len(held), allowed)]
+	p.fed.AllowN(now, len(held))
+	return state.ReleaseItems{Batch: b.ID(), Items: held}
 }
 
 // startedBy returns how many items a command starts.

@@ -12,22 +12,33 @@ import (
 	"ecs/internal/wait"
 )
 
-// timerSlack is how late a turn may be given without delaying the following ones. Timers are too coarse for
-// thousands of turns per second otherwise.
-const timerSlack = 10 * time.Millisecond
+const (
+	// timerSlack is how late a turn may be given without delaying the following ones. Timers are too coarse for
+	// thousands of turns per second otherwise.
+	timerSlack = 10 * time.Millisecond
+	// An item waits on its node for as long as its preparation has taken, because it would have to repeat that after
+	// leaving. These are the bounds of that time. The upper one is below the default queue limit of waiting callers.
+	shortestPatience, longestPatience = 5 * time.Second, 30 * time.Second
+)
 
-var errNoTurn = errors.New("this node does not lead, or the item must not start")
+var (
+	errNoTurn  = errors.New("this node does not lead, or the item must not start")
+	errNotNear = errors.New("the item's turn is not near")
+)
 
-// AwaitTurn returns nil when the rate of an item's batch lets its program start. Agents ask the leader for this once
-// they have the image and the files, so no delay before that can make programs start together. If the batch
-// halts in the meantime, the item is cancelled. If it is paused, the item waits until it is resumed.
-func (s *Service) AwaitTurn(ctx context.Context, item *task.Task) error {
+// AwaitTurn returns true when the rate of an item's batch lets its program start. Agents ask the leader for this once
+// they have the image and the files, so no delay before that can make programs start together. It returns false if the
+// turn is not near, so that the item should give its node back. If the batch halts meanwhile, the item is cancelled.
+func (s *Service) AwaitTurn(ctx context.Context, item *task.Task) (given bool, err error) {
 	turns, b := s.turns.Load(), s.log.Snapshot().Batch(item.Batch)
 	if turns == nil || b == nil {
-		return errNoTurn
+		return false, errNoTurn
 	}
 	arrived := time.Now()
-	err := turns.of(b).await(ctx, func(last time.Time) (due time.Time, err error) {
+	patience := min(max(arrived.Sub(item.Live().PlacedAt), shortestPatience), longestPatience)
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	err = turns.of(b).await(waiting, func(last time.Time) (due time.Time, err error) {
 		for err == nil {
 			var changed <-chan struct{}
 			if b, changed = s.log.Snapshot().WatchBatch(item.Batch); b == nil || b.StopAs == task.Cancelled {
@@ -35,21 +46,24 @@ func (s *Service) AwaitTurn(ctx context.Context, item *task.Task) error {
 			}
 			due = later(arrived, last.Add(intervalOf(b)))
 			switch {
-			case b.Paused:
-				err = wait.Signal(ctx, changed)
+			case b.Paused || b.Running > b.Parallel || due.Sub(arrived) >= patience:
+				return due, errNotNear
 			case time.Now().Before(due):
-				err = wait.Either(ctx, time.Until(due), changed, nil)
+				err = wait.Either(waiting, time.Until(due), changed, nil)
 			default:
 				return due, nil
 			}
 		}
 		return due, err
 	})
-	if b != nil && b.Halted {
+	switch {
+	case b != nil && b.Halted:
 		stop := state.Stop{Task: item.ID, Outcome: task.Cancelled, Reason: b.StopReason}
-		return errors.Join(err, s.log.Change(ctx, stop, "cancel an item of a halted batch"))
+		return false, errors.Join(errNoTurn, s.log.Change(ctx, stop, "cancel an item of a halted batch"))
+	case errors.Is(err, errNotNear), errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
+		return false, nil
 	}
-	return err
+	return err == nil, err
 }
 
 // turns has a pace for each batch with a rate, during one term of the leader. It is safe for concurrent use.
@@ -59,22 +73,22 @@ type turns struct {
 	earlier uint64 // the last log entry before the term
 
 	mu    sync.Mutex
-	paces map[task.ID]pace
+	paces map[task.ID]*pace
 }
 
 func newTurns(log Log) *turns {
-	return &turns{log: log, began: time.Now(), earlier: log.Snapshot().Index(), paces: make(map[task.ID]pace)}
+	return &turns{log: log, began: time.Now(), earlier: log.Snapshot().Index(), paces: make(map[task.ID]*pace)}
 }
 
 // of returns the pace of a batch that has a rate, or had one when an attempt was assigned.
-func (t *turns) of(b *state.Batch) pace {
+func (t *turns) of(b *state.Batch) *pace {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p, known := t.paces[b.ID()]; known {
 		return p
 	}
 	sn := t.log.Snapshot()
-	maps.DeleteFunc(t.paces, func(id task.ID, _ pace) bool { return sn.Batch(id) == nil })
+	maps.DeleteFunc(t.paces, func(id task.ID, _ *pace) bool { return sn.Batch(id) == nil })
 	p := newPace(b)
 	if b.Started > 0 && state.AcceptedAt(b.Template) <= t.earlier {
 		p.mu.last = t.began // the former leader may have given a turn at its last moment

@@ -88,6 +88,13 @@ func (s *session) removeSession() {
 	}
 }
 
+// sessionOf returns the session of an agent, or nil.
+func (t *leadership) sessionOf(node task.NodeID) *session {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.sessions[node]
+}
+
 func (s *session) heartbeatAnswered() {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()

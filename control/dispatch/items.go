@@ -17,21 +17,50 @@ import (
 
 // Batches is the part of batch.Service that the attempts of items need.
 type Batches interface {
-	AwaitTurn(ctx context.Context, item *task.Task) error
+	AwaitTurn(ctx context.Context, item *task.Task) (given bool, err error)
 	PinImage(ctx context.Context, batch task.ID, proposed task.ImagePin) (task.ImagePin, error)
 	SendsFile(b *state.Batch, path string) bool
 	Variables(sn *state.Snapshot, b *state.Batch, item task.ID) ([]string, error)
 }
 
-// AwaitTurn answers an agent when the rate of a batch lets the program of one of its attempts start.
+// AwaitTurn answers an agent when the rate of a batch lets the program of one of its attempts start. If that will not
+// be soon, it stops the attempt instead, so that the node is free for other work.
 func (s *Server) AwaitTurn(ctx context.Context, m *ecsv1.TurnRequest) (*ecsv1.TurnAnswer, error) {
-	return &ecsv1.TurnAnswer{}, s.serveItem(ctx, m.GetToken(), s.cfg.Batches.AwaitTurn)
+	err := s.serveItem(ctx, m.GetToken(), func(ctx context.Context, lead *leadership, item *task.Task) error {
+		// An agent repeats its call in each new session. Only the session of this call may get the stop, because a
+		// later call may have been given a turn.
+		agent := lead.sessionOf(item.Live().Node)
+		if agent == nil {
+			return status.Error(codes.Unavailable, "the agent has no session with this node")
+		}
+		given, err := s.cfg.Batches.AwaitTurn(ctx, item)
+		if given || err != nil {
+			return err
+		}
+		return s.returnItem(ctx, agent, m.GetToken())
+	})
+	return &ecsv1.TurnAnswer{}, err
+}
+
+// returnItem stops an attempt that waits for its turn. The agent's report then returns the item to its batch.
+func (s *Server) returnItem(ctx context.Context, agent *session, token *ecsv1.Token) error {
+	if s.cfg.Snapshot().LogVersion() < state.LogVersionReturnedItems {
+		return status.Error(codes.Unavailable, "the item's turn is not near") // The agent asks again.
+	}
+	stop := &ecsv1.StopAttempt{Token: token, Outcome: string(task.Cancelled), Reason: task.ReturnedReason}
+	if err := agent.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: stop}}); err != nil {
+		return err
+	}
+	// The agent ends its call when it has the stop. After an earlier answer it would ask again, and a turn could then
+	// overtake the stop.
+	<-ctx.Done()
+	return ctx.Err()
 }
 
 // ProposeImage tells an agent which image the batch of one of its attempts runs. That is the first one that was proposed.
 func (s *Server) ProposeImage(ctx context.Context, m *ecsv1.ImageProposal) (*ecsv1.ImagePin, error) {
 	var pin task.ImagePin
-	err := s.serveItem(ctx, m.GetToken(), func(ctx context.Context, item *task.Task) (err error) {
+	err := s.serveItem(ctx, m.GetToken(), func(ctx context.Context, _ *leadership, item *task.Task) (err error) {
 		pin, err = s.cfg.Batches.PinImage(ctx, item.Batch, wire.ToImagePin(m.GetPin()))
 		return err
 	})
@@ -40,7 +69,9 @@ func (s *Server) ProposeImage(ctx context.Context, m *ecsv1.ImageProposal) (*ecs
 
 // serveItem calls serve if this node leads, and if the caller is the agent of the attempt. The context of serve ends
 // with the leader's term.
-func (s *Server) serveItem(ctx context.Context, token *ecsv1.Token, serve func(context.Context, *task.Task) error) error {
+func (s *Server) serveItem(
+	ctx context.Context, token *ecsv1.Token, serve func(context.Context, *leadership, *task.Task) error,
+) error {
 	peer, err := s.cfg.Peer(ctx)
 	sn, attempt := s.cfg.Snapshot(), wire.ToAttemptID(token)
 	item := sn.Task(attempt.Task)
@@ -55,7 +86,7 @@ func (s *Server) serveItem(ctx context.Context, token *ecsv1.Token, serve func(c
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	return serve(ctx, item)
+	return serve(ctx, t, item)
 }
 
 // withImagePin tells the agent which image an item of b must run, or asks the agent to propose one.

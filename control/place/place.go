@@ -239,6 +239,9 @@ func previousPlaces(t *task.Task) (zones []string, nodes []task.NodeID) {
 			zones, nodes = nil, nil
 			continue
 		}
+		if a.Returned() {
+			continue
+		}
 		nodes = append(nodes, a.Node)
 		if a.Outcome == task.NodeLost {
 			zones = append(zones, a.Zone)

@@ -191,6 +191,12 @@ func (cmd Finish) apply(c *change) Outcome {
 	if cmd.Result.Outcome == task.Paused && t.Recovery == task.RecoveryClaimed {
 		return Outcome{Task: c.seekAgain(t)}
 	}
+	if c.isReturn(t, &cmd.Result) {
+		if t.State == task.Assigned && cmd.StartedAt.IsZero() {
+			return Outcome{Task: c.returnItem(t)}
+		}
+		cmd.Result.Outcome, cmd.Result.Reason = task.Interrupted, "it had just started when it was told to wait for its turn"
+	}
 	saved := cmd.Result.Outcome == task.Paused && t.Saved != nil && t.Saved.Attempt == cmd.AttemptID.Attempt && !t.Saved.NeverPaused()
 	if !saved && !slices.Contains(task.Outcomes(), cmd.Result.Outcome) {
 		return refuse(task.CodeBadRequest, fmt.Sprintf("%q is not an outcome", cmd.Result.Outcome))
@@ -353,10 +359,14 @@ func (cmd Resume) apply(c *change) Outcome {
 	return out
 }
 
-// resume puts a task back into the queue, and starts its queue limit.
+// resume puts a task back into the queue, and starts its queue limit. An item of a batch with a rate first waits for
+// its turn.
 func (c *change) resume(t *task.Task) {
 	next := *t
 	next.BackingOff = false
+	if t.Batch != "" && releasesAtRate(c.batches.get(t.Batch), c.logVersion) {
+		next.Hold.Since = c.now
+	}
 	if c.logVersion >= logVersionFailedQuota || c.now.Before(t.RetryAt()) {
 		next.Attempts = slices.Clone(t.Attempts)
 		next.Attempts[len(next.Attempts)-1].RetryAt = c.now

@@ -97,10 +97,13 @@ func (x *batchChange) noteImbalance(b *Batch) {
 }
 
 // balanceBatches takes items out of the queue while their batch is paused or has more tasks than Parallel, and puts
-// them back when it has room. With a rate, it has room for the starts of one second. Like haltBatches, it runs after
-// each command, so no node gets such an item in between.
+// them back when it has room. With a rate, that is left to ReleaseItems, and in earlier log versions the batch has room
+// for the starts of one second. Like haltBatches, it runs after each command, so no node gets such an item in between.
 func (c *change) balanceBatches() {
 	for _, b := range c.batches.unbalanced {
+		if releasesAtRate(b, c.logVersion) && excess(b) <= 0 {
+			continue
+		}
 		items := slices.Collect(openItems(c.tasks, b))
 		for _, t := range slices.Backward(items) {
 			if excess(b) > 0 && t.InQueue() {

@@ -33,6 +33,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 	case UpdateBatch:
 		m.Kind = &ecsv1.Command_UpdateBatch{UpdateBatch: &ecsv1.UpdateBatch{Batch: string(c.Batch),
 			Parallel: uint32(c.Parallel), Rate: c.Rate, Paused: c.Paused}}
+	case ReleaseItems:
+		m.Kind = &ecsv1.Command_ReleaseItems{ReleaseItems: &ecsv1.ReleaseItems{Batch: string(c.Batch), Items: toStrings(c.Items)}}
 	case PinImage:
 		m.Kind = &ecsv1.Command_PinImage{PinImage: &ecsv1.PinImage{Batch: string(c.Batch), Pin: wire.FromImagePin(c.Pin)}}
 	case MoveResults:
@@ -64,6 +66,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 		return c
 	case *ecsv1.Command_StopBatch:
 		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason()}
+	case *ecsv1.Command_ReleaseItems:
+		return ReleaseItems{Batch: task.ID(k.ReleaseItems.GetBatch()), Items: toIDs(k.ReleaseItems.GetItems())}
 	case *ecsv1.Command_UpdateBatch:
 		u := k.UpdateBatch
 		return UpdateBatch{Batch: task.ID(u.GetBatch()), Parallel: int(u.GetParallel()), Rate: u.Rate, Paused: u.Paused}

@@ -107,6 +107,9 @@ const logVersionDatasetReasons = 11
 // LogVersionBatchUpdates is the first log version with UpdateBatch and task.Hold.
 const LogVersionBatchUpdates = 10
 
+// LogVersionReturnedItems is the first log version with ReleaseItems and task.ReturnedReason.
+const LogVersionReturnedItems = 11
+
 // LogVersionItemSecrets is the first log version in which an item can have secret variables of its own.
 const LogVersionItemSecrets = 9
 

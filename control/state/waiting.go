@@ -83,7 +83,7 @@ func (c *change) countWaiting(t *task.Task, sign int) {
 	if t.Deferred() {
 		w.BackingOff += sign
 		w.BackingOffBytes += int64(sign) * Size(t)
-		if n := len(t.Attempts); n > 0 && !t.Attempts[n-1].Outcome.Infrastructure() {
+		if n := len(t.Attempts); n > 0 && !t.Attempts[n-1].Outcome.Infrastructure() && !t.Attempts[n-1].Returned() {
 			w.Failed += sign
 			w.FailedBytes += int64(sign) * Size(t)
 		}

@@ -67,6 +67,7 @@ func everyCommand() []state.Command {
 		state.Resume{Tasks: []task.ID{"t1", "t2"}, Waited: []state.Waited{{Task: "t3", Attempt: 2}}},
 		aBatch(1, 5),
 		aPacedBatch(),
+		state.ReleaseItems{Batch: batchID(1), Items: []task.ID{"a", "b"}},
 		state.StartItems{Batch: batchID(1), First: 3, Items: []state.StartedItem{{Args: []string{"a"}, Env: []string{"A=1"}, Secrets: []byte("sealed"), StdinSize: 2,
 			SecretEnvNames: []string{"S"}}}},
 		state.UpdateBatch{Batch: batchID(1), Parallel: 2, Rate: new(0.0), Paused: new(false)},

@@ -103,6 +103,9 @@ func attemptTable(attempts []api.Attempt) *cli.Table {
 		if a.Saved {
 			a.Outcome = "saved"
 		}
+		if a.PassedOn && a.Outcome == api.OutcomeCancelled {
+			a.Outcome = "returned"
+		}
 		t.Add(strconv.Itoa(a.Number), a.Node, a.Zone, cmp.Or(a.Outcome, "live"), codeText(a.ExitCode),
 			clockTime(a.Placed, time.Time{}), clockTime(a.Started, a.Placed), clockTime(a.Ended, a.Placed), hint.WithoutFields(a.Reason))
 	}

@@ -30,7 +30,7 @@ func (h *Resource) explain(ctx context.Context, b *state.Batch, v *api.Batch) {
 			if probes || t.State == task.Pending && (!t.Deferred() || b.Queued == 0) {
 				because, _ = h.State.WhyPending(ctx, t)
 				// With a rate, it is usual that nothing runs in the moment before the next item is placed.
-				chosen = b.Rate > 0 && time.Since(t.SubmittedAt) < time.Second
+				chosen = b.Rate > 0 && !b.Paused && (t.Held() || time.Since(state.QueuedSince(t)) < time.Second)
 				break
 			}
 		}

@@ -40,6 +40,9 @@ func (taskRow) AttemptBadge(a api.Attempt) badge {
 	if a.Saved {
 		return badge{"saved", "paused"}
 	}
+	if a.PassedOn && a.Outcome == api.OutcomeCancelled {
+		return badge{"returned", "paused"}
+	}
 	return outcomeBadge(a.Outcome, a.ExitCode)
 }
 
@@ -72,7 +75,7 @@ func (r *taskRow) showNode(node string) {
 		if node == "" || a.Node != node && a.NodeName != node {
 			continue
 		}
-		if a.Node != r.Node && a.Outcome != "" && a.Started.IsZero() {
+		if a.Node != r.Node && a.Outcome != "" && a.Outcome != api.OutcomeCancelled && a.Started.IsZero() {
 			r.failedHere = &r.Attempts[i]
 			r.Node, r.NodeName = a.Node, a.NodeName
 		}

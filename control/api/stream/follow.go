@@ -292,7 +292,7 @@ func (f *follower) readEarlier(ctx context.Context, t *task.Task) error {
 
 // leftNoOutput reports whether no agent has output of an attempt, which is nil if the task no longer lists it.
 func leftNoOutput(a *task.Attempt) bool {
-	return a == nil || a.Outcome == task.NodeLost || a.Outcome == task.Paused
+	return a == nil || a.Outcome == task.NodeLost || a.Outcome == task.Paused || a.Returned()
 }
 
 // asOfAttempt returns the task as it was while the given attempt ran.

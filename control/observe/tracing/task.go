@@ -64,7 +64,9 @@ func (t *Tracer) attempt(ctx context.Context, done *task.Task, i int) {
 			line.next(part.name, part.took)
 		}
 	}
-	fail(span, a.Outcome, a.Reason)
+	if !a.Returned() {
+		fail(span, a.Outcome, a.Reason)
+	}
 	ended := a.EndedAt
 	if ended.Before(a.PlacedAt) {
 		ended = done.FinishedAt

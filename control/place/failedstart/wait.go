@@ -104,7 +104,7 @@ func queueDeadline(t *task.Task, o outage) time.Time {
 
 // queuedAt returns when a task entered the queue. Failed starts do not count, or each probe would extend the wait.
 func queuedAt(t *task.Task) time.Time {
-	queued := t.SubmittedAt
+	queued := later(t.SubmittedAt, t.Hold.ReleasedAt)
 	for _, a := range t.Attempts {
 		if !a.PassedOn || !a.RetryAt.IsZero() {
 			queued = later(queued, later(a.EndedAt, a.RetryAt))
