@@ -106,7 +106,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 		all.start(ctx, duty, func(ctx context.Context) error { return s.settings.Follow(ctx, names, run) })
 	}
 	following("expire_tasks", func(ctx context.Context, v *settings.Values) error {
-		return s.scheduler.Reap(ctx, v.MaxFinished, s.batches.KeepsAll)
+		return s.scheduler.Reap(ctx, v.RecordLimit())
 	}, "max_finished")
 	following("compare_states", func(ctx context.Context, v *settings.Values) error { return s.comparer.Lead(ctx, v.CompareInterval) }, "compare_interval")
 	following("call_webhooks", func(ctx context.Context, v *settings.Values) error {

@@ -35,6 +35,7 @@ import (
 	"ecs/control/place"
 	"ecs/control/relay"
 	"ecs/control/replica"
+	"ecs/control/room"
 	"ecs/control/sandbox"
 	"ecs/control/sandbox/tunnel"
 	"ecs/control/scheduler"
@@ -78,6 +79,7 @@ type Server struct {
 
 	sessions  *dispatch.Server
 	intake    *intake.Intake
+	receipts  *room.Receipts
 	scheduler *scheduler.Scheduler
 	batches   *batch.Service
 	schedules *schedule.Service
@@ -128,7 +130,7 @@ func New(cfg Config) (*Server, error) {
 	s.backups = backups.New(s.backupsConfig())
 
 	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log, batch.Keeping{Store: s.objects, Problem: s.monitor.Problem,
-		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
+		MaxFinished: s.maxFinished, Agents: s.relay})
 	failures := place.NewFailures()
 	s.issuer = identity.NewIssuer(cfg.Seal, func() identity.Settings { return s.settings.Current().Identity })
 	s.sessions = dispatch.New(dispatch.Config{
@@ -137,6 +139,7 @@ func New(cfg Config) (*Server, error) {
 		Issuer: s.issuer, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics,
 	})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
+	s.receipts = room.NewReceipts(s.peers.Change)
 	s.scheduler = scheduler.New(s.peers, s.sessions, failures, cfg.Log, cfg.Metrics)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.images = images.New(s.peers, s.objects, cfg.Log)
@@ -169,12 +172,14 @@ func New(cfg Config) (*Server, error) {
 	s.comparer = compare.New(compare.Config{ID: cfg.ID, Version: cfg.Version,
 		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
 	s.Health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
-		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Directory: s.directory, Draining: s.Departure.Draining,
+		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Directory: s.directory, Draining: s.Departure.Draining, Room: s.batches.Limits,
 		Rotation: s.Rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter, PortsNotAfter: cfg.PortsNotAfter,
 		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Settings: s.settings.Report, Backups: s.backups.Status})
 	s.createAPI()
 	return s, nil
 }
+
+func (s *Server) maxFinished() int { return s.settings.Current().RecordLimit() }
 
 // Measure reports the node's gauges; see telemetry.Source.
 func (s *Server) Measure(set func(name string, value float64, labels ...string)) {
@@ -192,7 +197,7 @@ func (s *Server) createAPI() {
 	current := &view.View{Reader: s.peers, Explainer: s.scheduler, Batches: s.batches, ApplySettings: s.settings.Refresh,
 		Downloads: view.NewDownloads(s.relay.Downloads), Stopping: stopping, Log: cfg.Log}
 	admission := &intake.Admission{State: current, Tasks: s.intake, Batches: s.batches, Sealer: cfg.Seal, Objects: s.objects,
-		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, CaughtUp: s.peers.CaughtUp,
+		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, CaughtUp: s.peers.CaughtUp, MaxFinished: s.maxFinished,
 		NewID: func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) }, Now: time.Now}
 	s.schedules = &schedule.Service{State: s.peers, Admission: admission, Keys: cfg.Auth, Now: time.Now, Log: cfg.Log, Audit: cfg.Audit}
 	if cfg.ScheduleClock != nil {
@@ -204,7 +209,7 @@ func (s *Server) createAPI() {
 
 	services := api.Services{
 		State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Queue: s.intake, Sandboxes: s.sandboxes,
-		Agents: s.relay, Images: s.scheduler, Memory: memory, Schedules: s.schedules,
+		Agents: s.relay, Images: s.scheduler, Memory: memory, Schedules: s.schedules, ResultRead: s.receipts.Add,
 		Files: s.files, StoredImages: s.images, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner, Backups: s.backups,
 		Cluster: s.Health, Roster: s.Roster, Keys: s.Keys, Authority: s.authority, Upgrader: s.upgrader, Settings: s.settings,
 		Rotate: s.Rotator.Rotate, KeyUsed: s.keyUse.Used, Issuer: s.issuer, Version: cfg.Version,
@@ -336,6 +341,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.runForBackups(life, s.backups.ReleaseResults) })
 	g.Go(func() error { return s.enforcer.Run(life) })
 	g.Go(func() error { return s.keyUse.Run(life) })
+	g.Go(func() error { return s.receipts.Run(life) })
 	open, closePublic := context.WithCancel(life)
 	defer closePublic()
 	answered := make(chan struct{})

@@ -75,17 +75,18 @@ type Agents interface {
 
 // Services are the parts of a control node that the API calls. Package control creates them, and all its handlers share them.
 type Services struct {
-	State     *view.View
-	Change    func(ctx context.Context, c state.Command, what string) error
-	Admission *intake.Admission
-	Tasks     intake.Changer
-	Queue     route.Queue // nil: Admission decides alone, and refusals have the default Retry-After
-	Sandboxes *sandbox.Service
-	Schedules *schedule.Service
-	Agents    Agents
-	Images    images.Backend
-	Webhooks  webhooks.Backend
-	Memory    *limit.Budget // for the answers that are being sent
+	State      *view.View
+	Change     func(ctx context.Context, c state.Command, what string) error
+	Admission  *intake.Admission
+	Tasks      intake.Changer
+	Queue      route.Queue   // nil: Admission decides alone, and refusals have the default Retry-After
+	ResultRead func(task.ID) // see room.Receipts.Add; may be nil
+	Sandboxes  *sandbox.Service
+	Schedules  *schedule.Service
+	Agents     Agents
+	Images     images.Backend
+	Webhooks   webhooks.Backend
+	Memory     *limit.Budget // for the answers that are being sent
 
 	Files        *inputs.Keeper
 	StoredImages *storedimages.Service
@@ -186,7 +187,8 @@ func (s *Services) env() *route.Env {
 		Refused: route.NewSampler(), Reads: limit.New(limit.MaxCallers)}
 	known := &route.View{View: s.State, Audit: audit}
 	return &route.Env{State: known, Secrets: &route.Secrets{State: known, Change: s.Change, Box: s.Admission.Sealer}, Change: s.Change, Policy: s.Admission.Policy, Now: s.Admission.Now,
-		Submitter: &route.Submitter{Admission: s.Admission, Queue: s.Queue, Pressure: connection.NewBackpressure(), Audit: audit, Stats: s.Stats},
+		Submitter: &route.Submitter{Admission: s.Admission, Queue: s.Queue, ResultRead: s.ResultRead,
+			Pressure: connection.NewBackpressure(), Audit: audit, Stats: s.Stats},
 		Sandboxes: s.Sandboxes, Problems: &route.Problems{Queue: s.Queue, Log: s.Log}, Memory: s.Memory, Audit: audit, Log: s.Log}
 }
 

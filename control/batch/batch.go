@@ -8,6 +8,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"ecs/control/room"
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
 	"ecs/internal/shares"
@@ -86,6 +87,9 @@ func (s *Service) submit(ctx context.Context, b state.Batch, d *Draft, after tas
 	}
 	if sn := s.log.Snapshot(); sn.LogVersion() >= state.LogVersionWholeBatches {
 		b.OriginalItems = originalItems(sn, &b)
+	}
+	if err := room.RefuseBatch(s.log.Snapshot(), &b, s.Limits()); err != nil {
+		return nil, err
 	}
 	// The template may be large, so it shares a command only with the pieces of a small batch.
 	cmd, size := state.StoreBatch{ID: t.ID, Begin: &b, After: after}, int(state.Size(t))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/control/room"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -18,11 +19,17 @@ const forgetAtOnce = 500
 // ErrFilesNeeded refuses the deletion of a batch.
 var ErrFilesNeeded = errors.New("a retry of the batch still needs its files: wait for that retry, or cancel it first")
 
-// Expire deletes batches whose retention has ended, until ctx ends. Only the leader runs it.
+// Expire deletes batches whose retention has ended, and older runs of schedules for which there is no room, until ctx
+// ends. Only the leader runs it.
 func (s *Service) Expire(ctx context.Context) error {
 	for {
 		for _, b := range expired(s.log.Snapshot(), time.Now()) {
 			if err := s.Delete(ctx, b); err != nil && !errors.Is(err, ErrFilesNeeded) {
+				return err
+			}
+		}
+		for _, b := range room.SurplusRuns(s.log.Snapshot(), s.Limits()) {
+			if err := s.delete(ctx, b, true); err != nil && !errors.Is(err, ErrFilesNeeded) {
 				return err
 			}
 		}
@@ -59,14 +66,17 @@ func bySeq(sn *state.Snapshot) []*state.Batch {
 
 // Delete deletes a batch that has finished or is incomplete, with its results. The leader then deletes its objects.
 // The error is ErrFilesNeeded or one of the log. After an error, the call can be repeated.
-func (s *Service) Delete(ctx context.Context, b *state.Batch) error {
+func (s *Service) Delete(ctx context.Context, b *state.Batch) error { return s.delete(ctx, b, false) }
+
+// delete is Delete with state.Forget.Early.
+func (s *Service) delete(ctx context.Context, b *state.Batch, early bool) error {
 	if s.log.Snapshot().FilesToCopy()[b.ID()] {
 		return ErrFilesNeeded
 	}
 	what, holders := "delete batch "+string(b.ID()), newHolders()
 	defer holders.wait()
 	for b.Finished() { // an incomplete batch may have become complete and begun to run since
-		var records state.Forget
+		records := state.Forget{Early: early}
 		for t := range s.log.Snapshot().FinishedItems(b.ID()) {
 			for held := range t.AllOutput() {
 				if held.Result.OutputAddr != "" {

@@ -79,12 +79,12 @@ type feeder struct {
 	pause   time.Duration      // after which the last plan is outdated, even if no batch changes
 }
 
-// plan returns the commands that are due, and whether there is any batch.
+// plan returns the commands that are due, and whether any batch is unfinished.
 func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Command, some bool) {
 	f.pause = lookEvery
 	room := f.crowding(sn)
 	readers, planned := make(map[task.ID]*Items), make(map[string]state.Waiting)
-	for b := range sn.Batches() {
+	for b := range sn.OpenBatches() {
 		some = true
 		if (b.AwaitsFiles() || b.NextItemLacksFiles()) && now.Sub(b.StoredAt) >= filesWithin {
 			commands = append(commands, state.StopBatch{Batch: b.ID(), Outcome: task.StartFailed,
@@ -110,7 +110,7 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 				continue
 			}
 		}
-		if room.holds(b) {
+		if room.holds(b) || f.overflows(sn, b) {
 			continue
 		}
 		more := planned[t.Owner]

@@ -2,10 +2,9 @@ package batch
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
+	"ecs/control/room"
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/internal/task"
@@ -21,7 +20,7 @@ type Keeping struct {
 	Store *objects.Store // may be nil
 	// Problem returns why the store fails, or nil; see objects.Monitor.
 	Problem func() error
-	// MaxFinished returns the setting of that name.
+	// MaxFinished returns the setting of that name. It may be nil.
 	MaxFinished func() int
 	Agents      Agents
 }
@@ -38,43 +37,29 @@ func (s *Service) KeepsAll() bool {
 	return s.keeping.Store.Enabled() && s.log.Snapshot().LogVersion() >= state.LogVersionWholeBatches
 }
 
-// Warning returns what the owner of a new batch should know about it, or "".
-func (s *Service) Warning(b *state.Batch) string {
-	warnings := append([]string{s.cannotKeep(b)}, hint.Warnings(&b.Template.Spec)...)
-	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; also, ")
+// Limits returns what the room for batches depends on.
+func (s *Service) Limits() room.Limits {
+	l := room.Limits{MaxFinished: state.UsualRecords, ItemsMove: s.KeepsAll()}
+	if s.keeping.MaxFinished != nil {
+		l.MaxFinished = s.keeping.MaxFinished()
+	}
+	return l
 }
 
-// cannotKeep says that the cluster cannot keep all results of a new batch. It is empty if it can, as far as
-// that is known before the items have run.
-func (s *Service) cannotKeep(b *state.Batch) string {
-	if s.KeepsAll() {
-		return ""
-	}
-	// The owner's finished batches do not count, because their records are deleted first.
-	own, others := 0, make(map[string]int)
-	for other := range s.log.Snapshot().Batches() {
-		expected := other.Records.Count + other.Items - len(other.Ends)
-		if owner := other.Template.Owner; owner != b.Template.Owner {
-			others[owner] += expected
-		} else if !other.Finished() && other.ID() != b.ID() {
-			own += other.Items - len(other.Ends)
-		}
-	}
-	most := s.keeping.MaxFinished()
-	room := most
-	for _, expected := range others {
-		room -= min(expected, most/(len(others)+1))
-	}
-	room = int(min(int64(room), state.RecordBytes(room)/state.Size(b.Template)))
-	if b.Items+own <= room {
-		return ""
-	}
-	cause, remedy := "it has no object store", "ask an admin to run `ecsctl cluster set object_store=URL`"
-	if s.keeping.Store.Configured() {
-		cause, remedy = "its upgrade is not finalized", "ask an admin to run `ecsctl cluster upgrade finalize`"
-	}
-	return fmt.Sprintf("the cluster cannot keep all results of this batch, because %s: it has space for the output and files of only the last %d items of your batches. "+
-		"Read the results while the batch runs, or %s", cause, room, remedy)
+// RefuseRun returns an error if there is no room for another run of the schedule with that input.
+func (s *Service) RefuseRun(input *state.Batch) error {
+	return room.RefuseBatch(s.log.Snapshot(), input, s.Limits())
+}
+
+// Warning returns what the owner of a new batch should know about it, or "".
+func (s *Service) Warning(b *state.Batch) string {
+	return strings.Join(hint.Warnings(&b.Template.Spec), "; also, ")
+}
+
+// overflows reports whether a batch must start no further items, because their results would have no place.
+func (s *Service) overflows(sn *state.Snapshot, b *state.Batch) bool {
+	l := s.Limits()
+	return !l.ItemsMove && room.ItemsOverflow(sn, b.Template.Owner, l.MaxFinished)
 }
 
 // crowding says how much of the room for records the finished items of batches take. Large records count as several.
@@ -92,9 +77,12 @@ func (s *Service) crowding(sn *state.Snapshot) crowding {
 	if !s.KeepsAll() {
 		return crowding{}
 	}
-	most := s.keeping.MaxFinished()
+	most := room.Unpromised(s.Limits().MaxFinished)
 	c := crowding{byOwner: make(map[string]int), moveAbove: most - most/10, storeFails: s.keeping.Problem() != nil}
 	c.waitAbove = c.moveAbove + max(most/10, leastHeadroom)
+	if mostWeight(sn) <= min(c.moveAbove, recentRecords) {
+		return c // nothing moves or waits, however the records are divided among the batches
+	}
 	for b := range sn.Batches() {
 		if n := b.Records.Movable().Weight(); n > 0 {
 			c.all += n
@@ -102,6 +90,16 @@ func (s *Service) crowding(sn *state.Snapshot) crowding {
 		}
 	}
 	return c
+}
+
+// mostWeight returns an upper bound of crowding.all.
+func mostWeight(sn *state.Snapshot) (weight int) {
+	for r := range sn.Records() {
+		if r.Kind == state.Item {
+			weight += r.Count + int(r.Bytes/state.RecordBytes(1))
+		}
+	}
+	return weight
 }
 
 // full reports whether there is no room for more records of a batch's owner. An owner with at most an equal
@@ -121,11 +119,15 @@ func hasLargeResults(b *state.Batch) bool {
 	return b.Records.OnAgents > 0 || len(b.Template.Spec.Outputs) > 0
 }
 
-// WhyHeld says why the object store holds up a batch, or returns "".
+// WhyHeld says why the room for its results holds up a batch, or returns "".
 func (s *Service) WhyHeld(b *state.Batch) string {
 	sn := s.log.Snapshot()
 	c := s.crowding(sn)
 	switch held := b.Started < b.Items && b.StopAs == "" && c.holds(b); {
+	case b.Started < b.Items && b.StopAs == "" && s.overflows(sn, b):
+		return "the remaining items wait, because the cluster has no object store and no room for more output: " +
+			"delete finished batches with `ecsctl batch rm`, or ask an admin to run `ecsctl cluster set object_store=URL` " +
+			"or to raise the setting max_finished"
 	case held && c.storeFails:
 		return "the object store fails, so the remaining items wait until it can take their results"
 	case held:

@@ -69,12 +69,11 @@ func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, er
 		return false, nil
 	}
 	maps.DeleteFunc(m.awaited, func(id task.ID, _ awaitedCopy) bool { return sn.Batch(id) == nil })
-	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int {
+	moving := slices.DeleteFunc(slices.Collect(sn.Batches()), func(b *state.Batch) bool { return !c.moves(b) })
+	slices.SortStableFunc(moving, func(a, b *state.Batch) int {
 		return cmp.Compare(b.Records.Movable().Weight(), a.Records.Movable().Weight())
-	}) {
-		if !c.moves(b) {
-			continue
-		}
+	})
+	for _, b := range moving {
 		first, records := m.next(sn, b, c.full(b))
 		if len(records) == 0 {
 			continue

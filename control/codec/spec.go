@@ -94,6 +94,7 @@ func parseSpec(o *strictjson.Fields, r *Request) {
 	}
 	parseLabels(o, s)
 	s.Retention = o.Duration("retention", time.Second, task.MaxRetention)
+	s.RetentionAsked = s.Retention != 0
 	parseExec(o, s)
 	parseSaveEvery(o, r)
 }

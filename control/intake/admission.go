@@ -13,6 +13,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/cluster/settings"
 	"ecs/control/codec"
+	"ecs/control/room"
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/control/store/secrets"
@@ -98,8 +99,10 @@ type Admission struct {
 	Objects  *objects.Store // may be nil
 	Policy   func() *settings.Policy
 	CaughtUp func() bool // may be nil
-	NewID    func() task.ID
-	Now      func() time.Time
+	// MaxFinished returns the setting of that name. If it is nil, there is room for any number of tasks.
+	MaxFinished func() int
+	NewID       func() task.ID
+	Now         func() time.Time
 }
 
 // Accept applies the defaults and ceilings to a submission, seals its secrets, and commits it. If it repeats an
@@ -140,12 +143,12 @@ func (a *Admission) needsCurrentState(s *Submission) bool {
 }
 
 // mayBeOutdated reports whether a refusal must be checked again after synchronizing with the leader. This node's
-// log version, ceilings or images may be stale. The request may also be a retry of one that was accepted before the
-// ceilings or max_result were lowered.
+// log version, ceilings, images or records may be stale. The request may also be a retry of one that was accepted before the
+// ceilings or max_result were lowered, or before the room was used up.
 func mayBeOutdated(err error, t *task.Task) bool {
 	e, ok := errors.AsType[*task.Error](err)
 	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeNoImage || e.Code == task.CodeNoStore ||
-		e.Code == task.CodeNoSecret || e.Code == task.CodeInvalidTask && t.Key != "")
+		e.Code == task.CodeNoSecret || e.Code == task.CodeNoRoom || e.Code == task.CodeInvalidTask && t.Key != "")
 }
 
 // AwaitPolicy waits until a node that has just started knows the current settings. Older ones might allow
@@ -187,6 +190,9 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 	case s.isBatch():
 		got.Batch, err = a.commitBatch(ctx, state.Batch{Template: &t, Quota: quota}, &s)
 	default:
+		if err := a.refuseWithoutRoom(&t); err != nil {
+			return got, err
+		}
 		proposed, existed := a.Now(), false
 		t.Timings.Accepted = proposed.Sub(s.Arrived)
 		if got.Task, existed, err = a.Tasks.Submit(ctx, &t, quota); err == nil && !existed {
@@ -194,6 +200,13 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 		}
 	}
 	return got, err
+}
+
+func (a *Admission) refuseWithoutRoom(t *task.Task) error {
+	if a.MaxFinished == nil {
+		return nil
+	}
+	return room.RefuseTask(a.State.Snapshot(), t, a.MaxFinished())
 }
 
 func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submission) (*state.Batch, error) {
@@ -226,6 +239,7 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 			s.Spec.AllowSetuid = SetuidWorks(sn, &s.Spec, t.Owner)
 		}
 		t.Spec = s.Spec.WithDefaults(s.API, s.Waiting)
+		t.Spec.Awaited = t.Spec.Awaited || s.Waiting
 		if s.Waiting && s.Spec.Timeouts.Queue == 0 && len(sn.Pools()) > 0 {
 			t.Spec.AwaitMachine = true
 		}

@@ -64,7 +64,7 @@ func TestAQueueTimeoutWaitsForAMachine(t *testing.T) {
 			reaper.Go(func() {
 				time.Sleep(c.leads)
 				s := &Scheduler{state: counted, failures: place.NewFailures()}
-				_ = s.Reap(ctx, DefaultMaxFinished, func() bool { return false })
+				_ = s.Reap(ctx, state.UsualRecords)
 			})
 			for synctest.Wait(); r.Snapshot().Task("t1").State != task.Finished && time.Since(began) < time.Hour; synctest.Wait() {
 				if time.Since(began) == c.growsFor {

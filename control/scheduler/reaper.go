@@ -7,6 +7,7 @@ import (
 
 	"ecs/control/place"
 	"ecs/control/place/failedstart"
+	"ecs/control/room"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -28,10 +29,8 @@ const (
 
 // Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
 // or total limit, puts tasks back into the queue after their backoff, and removes
-// finished tasks that are too old, or beyond the number maxFinished. Items of batches have
-// that number for themselves, so that they never displace other tasks. While resultsMove
-// returns true, it removes no item whose batch exists, because those move to the object store.
-func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func() bool) error {
+// finished tasks whose retention has ended or that package room finds surplus.
+func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
 	var pauses []backoff
 	var listed time.Time // when pauses was last completed
 	var working uptime
@@ -57,19 +56,14 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func(
 			return err
 		}
 		next, pauses = min(next, left, max(minReapInterval, maxReapInterval-time.Since(listed))), rest
-		more, err := s.limitRecords(ctx, recordsOf(s.state.Snapshot(), false, maxFinished))
-		if err != nil {
-			return err
+		surplus := room.SurplusTasks(s.state.Snapshot(), maxFinished, time.Now(), maxReaped)
+		if len(surplus) > 0 {
+			forget := state.Forget{Tasks: surplus, Early: true}
+			if _, err := s.state.Propose(ctx, forget, "remove the oldest results that were read"); err != nil {
+				return err
+			}
 		}
-		items := recordsOf(s.state.Snapshot(), true, maxFinished)
-		if resultsMove() {
-			items.spareBatches()
-		}
-		moreItems, err := s.limitRecords(ctx, items)
-		if err != nil {
-			return err
-		}
-		if more || moreItems || next == 0 {
+		if len(surplus) == maxReaped || next == 0 {
 			continue // one command in each interval might not keep up with the tasks that finish
 		}
 		select {

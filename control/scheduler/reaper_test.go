@@ -64,7 +64,7 @@ func TestABackoffEndsAfterTheLeadersClockWasSetBack(t *testing.T) {
 		defer stop()
 		reaper.Go(func() {
 			s := &Scheduler{state: r, failures: place.NewFailures()}
-			_ = s.Reap(ctx, DefaultMaxFinished, func() bool { return false })
+			_ = s.Reap(ctx, state.UsualRecords)
 		})
 		synctest.Wait()
 		r.backOff(time.Now().Add(3*time.Hour), pause)

@@ -99,6 +99,7 @@ func (x *batchChange) change(id task.ID) *Batch {
 func (c *change) removeBatch(id task.ID) {
 	delete(c.batches.copies, id)
 	if b, had := c.batches.byID.Delete([]byte(id)); had {
+		c.batchIndex.remove(b)
 		c.giveUp(folderOf(id, b.Template)) // also for the objects of uploads that no command has recorded
 		c.releaseResults(b)
 		if !b.Finished() {
@@ -144,7 +145,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch, after task.ID) Outcome {
 		return Outcome{Err: err}
 	}
 	t := *asked.Template
-	known := batchByKey(c.batches.byID, t.Owner, t.Key)
+	known := c.batchByKey(t.Owner, t.Key)
 	switch {
 	case known == nil:
 	case !bytes.Equal(known.Template.BodyMAC, t.BodyMAC):
@@ -191,6 +192,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch, after task.ID) Outcome {
 	b.CatchUpAt = asked.CatchUpAt
 	c.supersede(b)
 	c.batches.put(b)
+	c.batchIndex.add(b)
 	for _, id := range displaced { // only now, because b may need an input that would go with one of them
 		c.removeBatch(id)
 	}
@@ -324,6 +326,7 @@ func (c *change) addEnd(b *Batch, e End) {
 
 func (c *change) finishBatch(b *Batch) {
 	b.FinishedAt = c.now
+	c.batchIndex.open.Remove(b.ID())
 	c.deliverBatch(b)
 	c.noteEndOfRun(b)
 	c.useImage(b.Template, -1)
@@ -347,7 +350,7 @@ func (c *change) countItem(t *task.Task, sign int) {
 }
 
 func (cmd ForgetBatches) apply(c *change) Outcome {
-	needed := filesToCopy(c.batches.byID)
+	needed := filesToCopy(c.openBatches())
 	for _, id := range cmd.Batches {
 		if b := c.batches.get(id); b != nil && !needed[id] && (b.Finished() || b.Uploading()) {
 			c.removeBatch(id)

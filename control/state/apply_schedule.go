@@ -112,7 +112,7 @@ func (cmd SettleRun) apply(c *change) Outcome {
 		return Outcome{Err: ErrNoSchedule}
 	case t == nil && cmd.Run.Manual, t != nil && t.Owner != cmd.Owner:
 		return refuse(task.CodeBadRequest, "the run is malformed")
-	case t != nil && (c.batchOrInput(t.ID) != nil || batchByKey(c.batches.byID, t.Owner, t.Key) != nil):
+	case t != nil && (c.batchOrInput(t.ID) != nil || c.batchByKey(t.Owner, t.Key) != nil):
 		return Outcome{Existed: true}
 	case old.Revision != cmd.Revision:
 		return refuse(task.CodeBusy, "the schedule has just changed; try again")

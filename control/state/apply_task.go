@@ -43,7 +43,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.Saved, t.Paused, t.ResumeFor, t.Moves, t.PauseError, t.Recovery = nil, nil, 0, 0, "", ""
 	t.SaveError, t.Rollback, t.LinksRevokedAt = "", nil, time.Time{}
 	t.ResumeTickets, t.PauseWanted = nil, false
-	t.Hold = task.Hold{}
+	t.Hold, t.ReadAt = task.Hold{}, time.Time{}
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}

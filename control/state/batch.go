@@ -245,23 +245,6 @@ func (sn *Snapshot) RepeatedBatch(t *task.Task) (*Batch, error) {
 	return b, nil
 }
 
-// BatchByKey finds an owner's batch by its idempotency key, or returns nil.
-func (sn *Snapshot) BatchByKey(owner, key string) *Batch {
-	return batchByKey(sn.batches, owner, key)
-}
-
-func batchByKey(in tree.Reader[*Batch], owner, key string) *Batch {
-	if key == "" {
-		return nil
-	}
-	for b := range in.Values(nil) {
-		if b.Template.Key == key && b.Template.Owner == owner {
-			return b
-		}
-	}
-	return nil
-}
-
 // OpenItems iterates over the unfinished tasks of a batch, by index.
 func (sn *Snapshot) OpenItems(b *Batch) iter.Seq[*task.Task] { return openItems(sn.tasks, b) }
 

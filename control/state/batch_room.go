@@ -8,7 +8,8 @@ import (
 	"ecs/internal/task"
 )
 
-// Limits on the memory for batches, in bytes. Apply depends on them.
+// Limits on the memory for unfinished batches, in bytes. Apply depends on them. Before LogVersionPromises, finished
+// batches count too.
 const (
 	// MaxOwnBatchBytes is for the batches of one owner, and MaxBatchBytes for all.
 	MaxOwnBatchBytes = 128 << 20
@@ -21,9 +22,42 @@ const (
 var ErrBatchTooLarge = &task.Error{Code: task.CodeTooLarge,
 	Message: fmt.Sprintf("a batch may take at most %d MiB when it is compressed: split it", MaxOwnBatchBytes>>20)}
 
-// Bytes estimates the memory that the batch uses once it has finished.
-func (b *Batch) Bytes() int64 {
-	return max(MinBatchBytes, b.inputBytes()+8*int64(b.Items))
+// leastBatchMemory is more than a small batch needs, so that the limit on Memory also bounds the number of batches.
+const leastBatchMemory = 16 << 10
+
+// Memory estimates the memory that the batch uses once it has finished.
+func (b *Batch) Memory() int64 { return max(leastBatchMemory, b.inputBytes()+8*int64(b.Items)) }
+
+// Bytes returns how much the batch counts towards MaxOwnBatchBytes and MaxBatchBytes.
+func (b *Batch) Bytes() int64 { return max(MinBatchBytes, b.Memory()) }
+
+// WithinShare reports whether an owner may hold a total of wanted under a limit that all owners share. held has what each
+// owner holds now. The answer is yes if everything would fit after cutting all larger owners down to the same amount. So
+// it is yes whenever there is room, and for every owner who stays within an equal share. Apply depends on the result.
+func WithinShare(limit int64, held map[string]int64, owner string, wanted int64) bool {
+	sum := wanted
+	for other, n := range held { // the order does not matter to a sum
+		if other != owner {
+			sum += min(n, wanted)
+		}
+	}
+	return sum <= limit
+}
+
+// refuseUnfinished refuses a new batch if too many are unfinished. Package room limits the finished ones.
+func (c *change) refuseUnfinished(b *Batch) error {
+	held := make(map[string]int64)
+	for other := range c.openBatches() {
+		held[other.Template.Owner] += other.Bytes()
+	}
+	owner := b.Template.Owner
+	wanted := held[owner] + b.Bytes()
+	if wanted <= MaxOwnBatchBytes && WithinShare(MaxBatchBytes, held, owner, wanted) {
+		return nil
+	}
+	return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf(
+		"the unfinished batches of %s would take %d MiB, which is more than its share: wait for one to finish, or cancel one",
+		access.OwnerText(owner), wanted>>20)}
 }
 
 // inputBytes estimates the memory for what the caller has sent.
@@ -74,14 +108,17 @@ func (c *change) newestRunsLast(finished []*Batch) []*Batch {
 
 // findRoomForBatch returns the finished batches that must go for a new one, in the order of sortForRemoval. It takes those
 // of another owner only while that one has more than the new batch's owner would have. If that is not enough,
-// it returns the refusal.
+// it returns the refusal. Since LogVersionPromises, no batch goes for another.
 func (c *change) findRoomForBatch(b *Batch) (victims []task.ID, _ error) {
 	owner, total := b.Template.Owner, b.Bytes()
 	if total > MaxOwnBatchBytes {
 		return nil, ErrBatchTooLarge
 	}
+	if c.logVersion >= LogVersionPromises {
+		return nil, c.refuseUnfinished(b)
+	}
 	used := map[string]int64{owner: total}
-	needed := filesToCopy(c.batches.byID)
+	needed := filesToCopy(c.openBatches())
 	b.markSources(needed)
 	c.markRetried(b, needed)
 	for other := range c.batches.byID.Values(nil) {

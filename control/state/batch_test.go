@@ -175,6 +175,9 @@ func sameBatches(t *testing.T, got, want *state.Snapshot) {
 		for b := range sn.Batches() {
 			lines = append(lines, fmt.Sprint(b.ID(), b.Queued, b.Running, b.Succeeded, b.Cancelled, b.Records, b.Moved, sn.StoredBy(b.Template.Owner)))
 		}
+		for b := range sn.OpenBatches() {
+			lines = append(lines, fmt.Sprint("open ", b.ID(), sn.BatchByKey(b.Template.Owner, b.Template.Key) != nil))
+		}
 		for at, t := range sn.Deadlines() {
 			lines = append(lines, fmt.Sprint(at.UnixNano(), t.ID))
 		}
@@ -228,7 +231,7 @@ func TestItemsShareAnEntryWithOtherCommands(t *testing.T) {
 }
 
 func TestNewBatchesDisplaceOnlyFinishedOnesOfTheLargestOwners(t *testing.T) {
-	w, n := newWorld(t), 0
+	w, n := displacingWorld(t), 0
 	store := func(owner string, mib int64, finish bool) error {
 		n++
 		c := aBatch(n, 1, owned(owner))
@@ -263,7 +266,7 @@ func TestNewBatchesDisplaceOnlyFinishedOnesOfTheLargestOwners(t *testing.T) {
 }
 
 func TestARetryDoesNotDisplaceTheResultsThatItCompletes(t *testing.T) {
-	w := newWorld(t)
+	w := displacingWorld(t)
 	w.must(state.Register{Node: task.Node{ID: "n1", Capacity: task.Capacity{MilliCPU: 64_000, Memory: 64 << 30}}})
 	store := func(n int, mib int64, retryOf task.ID) error {
 		c := aBatch(n, 2)

@@ -200,6 +200,7 @@ func (c *change) liveTask(id task.AttemptID) *task.Task {
 func (c *change) add(t *task.Task) {
 	c.list(t)
 	c.countStored(t.Owner, StoredBytes(t))
+	c.countComing(nil, t)
 	if t.State != task.Finished {
 		c.useImage(t, 1)
 		c.useSaved(t, 1)
@@ -228,6 +229,7 @@ func (c *change) list(t *task.Task) {
 func (c *change) put(old, t *task.Task) {
 	c.isolate(t)
 	c.countStored(t.Owner, StoredBytes(t)-StoredBytes(old))
+	c.countComing(old, t)
 	c.indexSpooled(old, t)
 	if a, b := old.Live(), t.Live(); a != nil && b != nil && a.Node == b.Node {
 		c.on.Insert(liveKey(b.Node, t.ID), t) // no other index changes

@@ -90,7 +90,7 @@ type indexes struct {
 	accepted tree.Index[seqEntry]      // by Seq
 	owners   tree.Index[ownerEntry]    // by owner and Seq
 	keys     tree.Index[keyEntry]      // by owner and idempotency key
-	ended    tree.Index[endedEntry]    // finished tasks by Records and FinishedAt
+	ended    tree.Index[endedEntry]    // finished tasks by Records and UnusedSince
 	spooled  tree.Index[timeEntry]     // finished tasks with output on an agent, by FinishedAt
 	due      tree.Index[timeEntry]     // by Deadline
 	pending  tree.Index[pendingEntry]  // waiting tasks by Seq
@@ -111,6 +111,8 @@ type indexes struct {
 	backups   backupIndexes // and these
 	secrets   tree.Index[*Secret]
 	schedules scheduleIndexes
+
+	batchIndex batchIndexes
 }
 
 func newIndexes() *indexes {
@@ -134,6 +136,7 @@ func newIndexes() *indexes {
 		unsupplied: tree.NewIndex(degree, pendingEntry.less),
 
 		recordTotals: tree.NewIndex(smallDegree, Records.less),
+		batchIndex:   newBatchIndexes(),
 		stored:       tree.NewIndex(smallDegree, Stored.less),
 		usage:        tree.NewIndex(smallDegree, (*Usage).less),
 

@@ -167,6 +167,10 @@ const LogVersionGPUs = 10
 // LogVersionOOMKills is the first log version with task.Spec.AllowOOMKills.
 const LogVersionOOMKills = 11
 
+// LogVersionPromises is the first log version with NoteRead, task.Spec.Awaited and task.Spec.RetentionAsked, and in which
+// a new batch displaces no other.
+const LogVersionPromises = 11
+
 // LogVersionImagePins is the first log version with PinImage.
 const LogVersionImagePins = 11
 

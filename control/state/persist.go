@@ -249,6 +249,7 @@ func (c *change) read(r *bufio.Reader) error {
 		}
 	}
 	for _, b := range valuesOf(c.batches.byID) {
+		c.batchIndex.add(b)
 		c.countStored(b.Template.Owner, b.storedBytes())
 		if isCompleteInput(b) {
 			c.takeInput(b)

@@ -11,43 +11,80 @@ import (
 	"ecs/internal/task/wire"
 )
 
-// Records are the totals of the records that the cluster keeps of one owner's finished tasks. The items
-// of batches are counted apart from other tasks.
-type Records struct {
-	Owner string
-	Items bool
-	Count int
-	Bytes int64 // see Size
+// RecordKind says whether the record of a task may be deleted before its retention ends; see package room.
+type RecordKind uint8
+
+// The kinds of records.
+const (
+	// Promised records stay, because their tasks were detached or their callers have chosen a retention.
+	Promised RecordKind = iota
+	// Awaited records stay until their callers, who have announced to wait, have got the results.
+	Awaited
+	// Spare records may go early. Their callers have got the results, or they are of sandboxes that leave none.
+	Spare
+	// Item records stay as long as their batches.
+	Item
+)
+
+// KindOf returns the kind of record that a task has, or will have when it finishes.
+func KindOf(t *task.Task) RecordKind {
+	s := &t.Spec
+	switch {
+	case t.Batch != "":
+		return Item
+	case s.RetentionAsked || s.Retention != task.DefaultRetention: // earlier log versions lack the field
+		return Promised
+	case !t.ReadAt.IsZero() || s.Idle && len(s.Outputs) == 0:
+		return Spare
+	case s.Awaited:
+		return Awaited
+	}
+	return Promised
 }
 
-// RecordBytes returns the total Size that a number of records may have, which is 1 GiB for 100,000. Usual
-// records are smaller. If they are larger, the cluster keeps fewer of them.
+// Records are the totals of one kind of the records that the cluster keeps of one owner's finished tasks.
+type Records struct {
+	Owner string
+	Kind  RecordKind
+	Count int
+	Bytes int64 // see Size
+	// Coming is how many unfinished tasks will add a record. It is counted only for the kind Promised.
+	Coming int
+}
+
+// UsualRecords is a number of records for which every control node has enough memory.
+const UsualRecords = 100_000
+
+// RecordBytes returns the total Size that a number of records may have. That is 1 GiB for UsualRecords, and a little
+// more than the size of a small record for each further one. If records are larger, fewer of them fit.
 func RecordBytes(count int) int64 {
-	const each = (1 << 30) / 100_000
-	return min(int64(count), math.MaxInt64/each) * each
+	const usual, further = (1 << 30) / UsualRecords, 3 << 10
+	n := min(int64(count), math.MaxInt64/usual/2)
+	return min(n, UsualRecords)*usual + max(0, n-UsualRecords)*further
 }
 
 func (a Records) less(b Records) bool {
 	if a.Owner != b.Owner {
 		return a.Owner < b.Owner
 	}
-	return !a.Items && b.Items
+	return a.Kind < b.Kind
 }
 
 // first returns the position before the entries of these records.
 func (a Records) first() endedEntry {
-	group := ownedBy(a.Owner, 0).owner << 1
-	if a.Items {
-		group++
-	}
+	group := ownedBy(a.Owner, 0).owner<<2 | uint64(a.Kind)
 	return endedEntry{group: group, timeEntry: timeEntry{at: math.MinInt64}}
 }
 
-// endedEntry is a finished task's entry in the index by Records and FinishedAt. group is a hash that is
+// UnusedSince returns when the result of a finished task was read, or else when the task finished.
+func UnusedSince(t *task.Task) time.Time { return later(t.FinishedAt, t.ReadAt) }
+
+// endedEntry is a finished task's entry in the index by Records and UnusedSince. group is a hash that is
 // only valid in this process.
 type endedEntry struct {
 	group uint64
 	timeEntry
+	finishedAt int64
 }
 
 func (a endedEntry) less(b endedEntry) bool {
@@ -59,9 +96,10 @@ func (a endedEntry) less(b endedEntry) bool {
 
 // countRecord counts the record of a finished task that is added (sign 1) or removed (sign -1).
 func (c *change) countRecord(t *task.Task, sign int) {
-	totals, size := Records{Owner: t.Owner, Items: t.Batch != ""}, int64(sign)*Size(t)
+	totals, size := Records{Owner: t.Owner, Kind: KindOf(t)}, int64(sign)*Size(t)
 	e := totals.first()
-	e.timeEntry = timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
+	e.timeEntry = timeEntry{at: wire.FromTime(UnusedSince(t)), seq: t.Seq}
+	e.finishedAt = wire.FromTime(t.FinishedAt)
 	if sign > 0 {
 		c.ended.Insert(e)
 	} else {
@@ -70,18 +108,69 @@ func (c *change) countRecord(t *task.Task, sign int) {
 	c.countItemRecord(t, sign)
 	c.counts.Finished += sign
 	c.counts.FinishedBytes += size
-	old, _ := c.recordTotals.Current().Get(totals)
-	if totals.Count, totals.Bytes = old.Count+sign, old.Bytes+size; totals.Count > 0 {
-		c.recordTotals.Insert(totals)
-	} else {
-		c.recordTotals.Remove(totals)
+	totals.Count, totals.Bytes = sign, size
+	c.addToTotals(totals)
+}
+
+// isComing reports whether a task counts in Records.Coming. t may be nil.
+func isComing(t *task.Task) bool {
+	return t != nil && t.State != task.Finished && KindOf(t) == Promised
+}
+
+// countComing updates Records.Coming for a task that is added or changed. old is nil for a new task.
+func (c *change) countComing(old, t *task.Task) {
+	switch was, is := isComing(old), isComing(t); {
+	case is && !was:
+		c.addToTotals(Records{Owner: t.Owner, Kind: Promised, Coming: 1})
+	case was && !is:
+		c.addToTotals(Records{Owner: t.Owner, Kind: Promised, Coming: -1})
 	}
+}
+
+func (c *change) addToTotals(r Records) {
+	old, _ := c.recordTotals.Current().Get(r)
+	r.Count += old.Count
+	r.Bytes += old.Bytes
+	r.Coming += old.Coming
+	if r.Count+r.Coming > 0 {
+		c.recordTotals.Insert(r)
+	} else {
+		c.recordTotals.Remove(r)
+	}
+}
+
+// NoteRead records that the callers of finished tasks have got their results. It changes only Awaited records.
+type NoteRead struct {
+	Tasks []task.ID
+}
+
+func (cmd NoteRead) apply(c *change) Outcome {
+	if c.logVersion < LogVersionPromises {
+		return Outcome{Err: ErrLogVersionPending("noting that results were read")}
+	}
+	for _, id := range cmd.Tasks {
+		if t := c.task(id); t != nil && t.State == task.Finished && KindOf(t) == Awaited {
+			next := *t
+			next.ReadAt = c.now
+			c.put(t, &next)
+		}
+	}
+	return Outcome{}
 }
 
 // Records iterates over the totals of the records, by owner.
 func (sn *Snapshot) Records() iter.Seq[Records] { return sn.recordTotals.Scan }
 
-// Oldest iterates over the tasks that one of the totals counts, first finished first.
+// RecordsOf returns one of the totals.
+func (sn *Snapshot) RecordsOf(owner string, kind RecordKind) Records {
+	r, _ := sn.recordTotals.Get(Records{Owner: owner, Kind: kind})
+	return r
+}
+
+// RecordTotals returns how many totals Records yields. No more owners than that have records.
+func (sn *Snapshot) RecordTotals() int { return sn.recordTotals.Len() }
+
+// Oldest iterates over the finished tasks that one of the totals counts, in the order of UnusedSince.
 func (sn *Snapshot) Oldest(of Records) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		first := of.first()
@@ -93,8 +182,10 @@ func (sn *Snapshot) Oldest(of Records) iter.Seq[*task.Task] {
 // batches, first finished first.
 func (sn *Snapshot) FinishedSince(since time.Time) iter.Seq[*task.Task] {
 	found := slices.Collect(sn.ended.Scan)
-	found = slices.DeleteFunc(found, func(e endedEntry) bool { return e.at < since.UnixNano() })
-	slices.SortFunc(found, func(a, b endedEntry) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) })
+	found = slices.DeleteFunc(found, func(e endedEntry) bool { return e.finishedAt < since.UnixNano() })
+	slices.SortFunc(found, func(a, b endedEntry) int {
+		return cmp.Or(cmp.Compare(a.finishedAt, b.finishedAt), cmp.Compare(a.seq, b.seq))
+	})
 	return func(yield func(*task.Task) bool) {
 		for _, e := range found {
 			if !yield(sn.bySeq(e.seq)) {

@@ -188,6 +188,7 @@ func later(a, b time.Time) time.Time {
 func (c *change) takeInput(b *Batch) {
 	delete(c.batches.copies, b.ID())
 	c.batches.byID.Delete([]byte(b.ID()))
+	c.batchIndex.remove(b)
 	c.schedules.count(b, 1)
 }
 

@@ -59,7 +59,7 @@ func TestNewTimesRecoverWithTheClock(t *testing.T) {
 }
 
 func TestOtherBatchesAreDisplacedBeforeTheNewestRun(t *testing.T) {
-	w := newWorld(t)
+	w := displacingWorld(t)
 	w.must(anInput(100, 1, "monthly"))
 	w.must(aRun(w, "monthly", 101, 0))
 	w.must(state.StopBatch{Batch: batchID(101), Outcome: task.Cancelled})

@@ -103,7 +103,7 @@ func checkSchedule(t *testing.T, w *world, started map[time.Time]task.ID) {
 }
 
 func TestAFrequentScheduleDoesNotDisplaceTheNightlyResults(t *testing.T) {
-	w := newWorld(t)
+	w := displacingWorld(t)
 	for n := range 12 {
 		name := []string{"nightly", "frequent"}[min(n/2, 1)]
 		input := anInput(100+n, 2, name)

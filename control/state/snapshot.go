@@ -50,6 +50,9 @@ type Snapshot struct {
 	waiting  tree.Sorted[waitingEntry]
 
 	recordTotals tree.Sorted[Records]
+	openBatches  tree.Sorted[task.ID]
+	batchKeys    tree.Sorted[batchKey]
+	batchMemory  int64
 	stored       tree.Sorted[Stored]
 	usage        tree.Sorted[*Usage]
 	images       Images
@@ -121,6 +124,9 @@ func (sn *Snapshot) publish(x *indexes) {
 	sn.touched = x.touched.Publish()
 	sn.unsupplied = x.unsupplied.Publish()
 	sn.recordTotals = x.recordTotals.Publish()
+	sn.openBatches = x.batchIndex.open.Publish()
+	sn.batchKeys = x.batchIndex.keys.Publish()
+	sn.batchMemory = x.batchIndex.memory
 	sn.stored = x.stored.Publish()
 	sn.usage = x.usage.Publish()
 	sn.images = x.images.publish()

@@ -3,7 +3,6 @@ package state
 import (
 	"iter"
 
-	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -81,11 +80,11 @@ func (b *Batch) AwaitsFiles() bool {
 
 // FilesToCopy returns the batches of which a retry still needs the files, either for its own copy or for the
 // attempts of its items. Such a batch is not removed, because its files would go with it.
-func (sn *Snapshot) FilesToCopy() map[task.ID]bool { return filesToCopy(sn.batches) }
+func (sn *Snapshot) FilesToCopy() map[task.ID]bool { return filesToCopy(sn.OpenBatches()) }
 
-func filesToCopy(in tree.Reader[*Batch]) map[task.ID]bool {
+func filesToCopy(open iter.Seq[*Batch]) map[task.ID]bool {
 	sources := make(map[task.ID]bool)
-	for b := range in.Values(nil) {
+	for b := range open {
 		b.markSources(sources)
 	}
 	return sources

@@ -52,7 +52,7 @@ func TestOnlyAssignedAttemptsWithStoredFilesAreUnsupplied(t *testing.T) {
 }
 
 func TestABatchStartsAfterItsFilesAndStaysUntilTheyAreCopied(t *testing.T) {
-	w := newWorld(t)
+	w := displacingWorld(t)
 	old, again := batchID(1), batchID(2)
 	start := state.StartItems{Batch: old, Items: []state.StartedItem{{}}}
 	w.must(aBatch(1, 2, awaiting))

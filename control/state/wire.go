@@ -82,6 +82,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_Expire{Expire: &ecsv1.Expire{Tasks: toStrings(c.Tasks), Held: c.Held, Outage: c.Outage}}
 	case Forget:
 		m.Kind = &ecsv1.Command_Forget{Forget: &ecsv1.Forget{Tasks: toStrings(c.Tasks), Early: c.Early}}
+	case NoteRead:
+		m.Kind = &ecsv1.Command_NoteRead{NoteRead: &ecsv1.NoteRead{Tasks: toStrings(c.Tasks)}}
 	case Prewarm:
 		m.Kind = &ecsv1.Command_Wish{Wish: FromPrewarm(c)}
 	case Resume:
@@ -211,6 +213,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return Expire{Tasks: toIDs(e.GetTasks()), Held: e.GetHeld(), Outage: e.GetOutage()}, now, nil
 	case *ecsv1.Command_Forget:
 		return Forget{Tasks: toIDs(k.Forget.GetTasks()), Early: k.Forget.GetEarly()}, now, nil
+	case *ecsv1.Command_NoteRead:
+		return NoteRead{Tasks: toIDs(k.NoteRead.GetTasks())}, now, nil
 	case *ecsv1.Command_Wish:
 		return toPrewarm(k.Wish), now, nil
 	case *ecsv1.Command_Resume:

@@ -102,6 +102,7 @@ func everyCommand() []state.Command {
 		state.NoteKeyUse{IDs: []string{"k1", "k2"}},
 		state.AdoptSchedule{Owner: "team:a", Name: "n", Input: "i", Key: "k1", Webhook: []byte("w")},
 		state.Forget{Tasks: []task.ID{"t1"}, Early: true},
+		state.NoteRead{Tasks: []task.ID{"t1", "t2"}},
 		state.MoveResults{Batch: batchID(1), Bundle: task.Bundle{Name: "results-a", Bytes: 900, First: 2, Count: 4}, Records: 3, Staying: []task.ID{"t1"}},
 		state.ConfirmGossipKey{Node: "n1", Version: 7},
 		state.UseLogVersion{LogVersion: version.Log, Version: "v3"},

@@ -21,9 +21,18 @@ type world struct {
 	index uint64
 	now   time.Time
 	log   [][]byte
+	// stamp is the log version of the commands; 0: the newest.
+	stamp uint32
 }
 
 func newWorld(t testing.TB) *world { return limitedWorld(t, state.Limits{}) }
+
+// displacingWorld returns a world with the last log version in which new batches displace finished ones.
+func displacingWorld(t testing.TB) *world {
+	w := newWorld(t)
+	w.stamp = state.LogVersionPromises - 1
+	return w
+}
 
 func limitedWorld(t testing.TB, lim state.Limits) *world {
 	return &world{t: t, store: state.NewStore(lim), now: time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)}
@@ -34,7 +43,7 @@ func (w *world) all(commands ...state.Command) []state.Outcome {
 	w.t.Helper()
 	w.now = w.now.Add(time.Second)
 	w.index++
-	b := entry(w.t, w.now, commands...)
+	b := stampedEntry(w.t, w.now, w.stamp, commands...)
 	w.log = append(w.log, b)
 	out, err := w.store.Apply(w.index, b)
 	if err != nil {
@@ -126,9 +135,18 @@ func (w *world) copy(lim state.Limits) *state.Store {
 
 func entry(t testing.TB, now time.Time, commands ...state.Command) []byte {
 	t.Helper()
+	return stampedEntry(t, now, 0, commands...)
+}
+
+func stampedEntry(t testing.TB, now time.Time, stamp uint32, commands ...state.Command) []byte {
+	t.Helper()
 	var m ecsv1.Entry
 	for _, c := range commands {
-		m.Commands = append(m.Commands, state.ToWire(c, now))
+		command := state.ToWire(c, now)
+		if stamp > 0 {
+			state.Stamp(command, stamp)
+		}
+		m.Commands = append(m.Commands, command)
 	}
 	b, err := proto.Marshal(&m)
 	if err != nil {

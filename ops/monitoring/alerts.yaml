@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: A control node cannot use the object store. Stored results cannot be read, and new ones stay on their agents.
           runbook: ops/runbooks/README.md#the-object-store-fails
+      - alert: ECSRoomForResultsRunsOut
+        expr: max by (cluster, pool) (ecs_result_room_used_ratio) > 0.8
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the room for results in the pool {{ $labels.pool }} is used. When it is full, the owners who hold most are refused.'
+          runbook: ops/runbooks/README.md#the-room-for-results-runs-out
       - alert: ECSObjectStoreNearlyFull
         expr: >-
           min by (cluster) (ecs_object_store_free_bytes / ecs_object_store_size_bytes) < 0.1

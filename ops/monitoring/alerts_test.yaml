@@ -213,6 +213,22 @@ tests:
       - expr: count(ALERTS{alertname='ECSDiskNearlyFull',alertstate='firing'}) or vector(0)
         eval_time: 20m
         exp_samples: [{value: 0}]
+  - name: ECSRoomForResultsRunsOut fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_result_room_used_ratio{instance='a',pool='tasks'}", values: "0.9x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSRoomForResultsRunsOut',alertstate='firing'}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{value: 1}]
+  - name: ECSRoomForResultsRunsOut healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_result_room_used_ratio{instance='a',pool='tasks'}", values: "0.5x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSRoomForResultsRunsOut',alertstate='firing'}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{value: 0}]
   - name: ECSObjectStoreFails fires
     interval: 1m
     input_series:

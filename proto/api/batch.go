@@ -179,8 +179,8 @@ type Batch struct {
 	ItemFilesStored int  `json:"item_files_stored,omitzero"`
 	// ResultsGone is how many results the cluster has deleted although the batch still exists.
 	ResultsGone int `json:"results_gone,omitzero"`
-	// Warning says what may not work as meant and what to do about it, for example that the cluster cannot keep all
-	// results of the batch. It is for the response to a submission, a retry or an update. Client.Batch returns one
+	// Warning says what may not work as meant and what to do about it.
+	// It is for the response to a submission, a retry or an update. Client.Batch returns one
 	// only if the batch has the name of a schedule that has not started it.
 	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.

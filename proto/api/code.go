@@ -153,7 +153,7 @@ func Codes() []CodeInfo {
 		{CodePortClosed, http.StatusConflict, "Nothing listens at the port", false,
 			"No program in the container accepts connections at that port of its loopback address."},
 		{CodeNoStore, http.StatusConflict, "The cluster has no object store", false,
-			"Images are kept in the object store. An admin can add one with ecsctl cluster set object_store=URL."},
+			"Images, and the results of very large batches, are kept in the object store. An admin can add one with ecsctl cluster set object_store=URL."},
 		{CodeNoImage, http.StatusNotFound, "There is no such stored image", false,
 			"The image's name begins with ecs.internal/, and the caller's team or key has stored no image of that name. Nothing was accepted."},
 		{CodeNoSecret, http.StatusNotFound, "A stored secret cannot be used", false,

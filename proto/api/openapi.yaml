@@ -46,6 +46,7 @@ paths:
         - $ref: '#/components/parameters/maxInline'
         - $ref: '#/components/parameters/idempotencyKey'
         - $ref: '#/components/parameters/attached'
+        - $ref: '#/components/parameters/awaited'
         - $ref: '#/components/parameters/cid'
       requestBody:
         required: true
@@ -74,7 +75,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of the key''s quotas or the allowed registries forbid the task (`forbidden`). The field `detail` gives the reason.'}
         '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image (`no_image`) or no stored secret (`no_secret`) of a name that the request uses.'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or the owner has used its share of the room for results or for undelivered webhook calls (`no_room`).'}
         '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was already used with a different request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`). The task asks for a pause at its deadline, and the cluster has no object store (`no_object_store`).'}
         '408': {$ref: '#/components/responses/TooSlow'}
         '413': {$ref: '#/components/responses/TooLarge'}
@@ -1275,7 +1276,7 @@ paths:
         '408': {$ref: '#/components/responses/TooSlow'}
         '409': {$ref: '#/components/responses/Problem', description: 'The sandbox could not start, and is paused again (`paused`). Its start command has failed (`start_command_failed`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or an upgrade is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or the owner has used its share of the room for results or for undelivered webhook calls (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/fork:
@@ -1313,7 +1314,7 @@ paths:
         '409': {$ref: '#/components/responses/Problem', description: 'The sandbox has lost processes or changes since the last call (`rolled_back`). The start command has failed in all copies (`start_command_failed`). The task has finished (`not_running`), was not submitted with `idle` (`not_idle`), or has files that cannot be saved (`cannot_commit`). The cluster has no object store (`no_object_store`), the object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`). The `Idempotency-Key` was already used with a different request (`key_conflict`).'}
         '413': {$ref: '#/components/responses/Problem', description: 'The body is too large, or the files have more than 32 GiB (`too_large`).'}
         '422': {$ref: '#/components/responses/Unschedulable'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or too many of the key''s webhook calls wait for delivery (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), too many of the key''s tasks are queued (`quota_exceeded`), or the owner has used its share of the room for results or for undelivered webhook calls (`no_room`).'}
         '503': {$ref: '#/components/responses/NotReached'}
 
   /v2/batches:
@@ -1361,7 +1362,7 @@ paths:
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Unschedulable'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the cluster stores too many unfinished batches or undelivered webhook calls (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the owner has used its share of the room for batches, for their results or for undelivered webhook calls (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
     get:
       tags: [batches]
@@ -1620,7 +1621,7 @@ paths:
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Unschedulable'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the cluster stores too many unfinished batches or undelivered webhook calls (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the owner has used its share of the room for batches, for their results or for undelivered webhook calls (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/schedules:
@@ -1688,7 +1689,7 @@ paths:
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Unschedulable'}
-        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the cluster stores too many unfinished batches or undelivered webhook calls (`no_room`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The API key or the caller''s IP address sends too many requests (`rate_limited`), or the owner has used its share of the room for batches, for their results or for undelivered webhook calls (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
     get:
       tags: [schedules]
@@ -3628,6 +3629,14 @@ components:
         In a submission, the header announces that the client will attach at once, so the program
         waits in the same way before the client has connected. The header has no effect for a key with the role `read`.
       schema: {type: string}
+    awaited:
+      name: X-ECS-Awaited
+      in: header
+      description: |
+        With `true`, the client announces that it will wait for the result in a further request. The task then counts
+        as a waiting call, as with `wait`. It is not refused when detached tasks have used up the room for results, and
+        it may be deleted early once the client has got the result, unless it has a `retention`.
+      schema: {type: string}
     cid:
       name: X-Correlation-ID
       in: header
@@ -4073,7 +4082,7 @@ components:
           type: object
           maxProperties: 32
           additionalProperties: {type: string, maxLength: 256}
-        retention: {$ref: '#/components/schemas/Duration', description: 'The longest time for which the cluster keeps the finished task. The default is 24h, and the maximum is 168h.'}
+        retention: {$ref: '#/components/schemas/Duration', description: 'How long the cluster keeps the finished task. The default is 24h, and the maximum is 168h. If you set this field, the task is never deleted earlier. Otherwise it may be deleted earlier if it was submitted with `wait`, `X-ECS-Attached` or `X-ECS-Awaited` and its key has waited for the result and got it. So may a sandbox without `outputs` that has ended, and the older runs of a schedule. If there is no room for a result that must stay, the request is refused with `no_room`.'}
         webhook: {$ref: '#/components/schemas/Webhook', description: 'The webhook that the cluster calls when the task has finished.'}
 
     AttachMessage:
@@ -4616,7 +4625,7 @@ components:
         max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar archive of `outputs` may be. If the field is absent, the limit is 64MiB.'}
         create_outputs: {type: boolean, description: 'Missing paths of `outputs` are created as directories'}
         labels: {type: object, additionalProperties: {type: string}, description: 'Names and values by which `GET /v2/tasks` finds the task'}
-        retention: {$ref: '#/components/schemas/Duration', description: 'The longest time for which the cluster keeps the finished task'}
+        retention: {$ref: '#/components/schemas/Duration', description: 'How long the cluster keeps the finished task. The request''s field `retention` says when it may be deleted earlier.'}
 
     TaskList:
       type: object
@@ -4723,7 +4732,7 @@ components:
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'The number of items, counted from the first item, whose own files are in the object store'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'A warning with advice on what to do. It says, for example, that the cluster cannot keep all results of the batch. It is for the response to a submission, a retry or an update. `GET /v2/batches/{id}` has it only if the batch has the name of a schedule that has not started it.'}
+        warning: {type: string, description: 'A warning with advice on what to do. It is for the response to a submission, a retry or an update. `GET /v2/batches/{id}` has it only if the batch has the name of a schedule that has not started it.'}
         image_digest: {type: string, description: 'The digest of the one image that all items run. The field is absent until an item has looked up the tag.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
         retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
@@ -6011,7 +6020,7 @@ components:
         reserved_memory_gib_seconds: {type: number, description: 'The memory that each attempt reserved, in GiB, multiplied by the seconds from the attempt''s placement to its end'}
         used_memory_gib_seconds: {type: number, description: 'The peak memory of each attempt, in GiB, multiplied by the seconds from the attempt''s placement to its end'}
         gpu_seconds: {type: number, description: 'The GPUs of each attempt, multiplied by the seconds from the attempt''s placement to its end. The field is absent for 0.'}
-        deleted_early: {type: integer, description: 'How many finished tasks were deleted before their retention ended, to free space'}
+        deleted_early: {type: integer, description: 'How many finished tasks were deleted before their retention ended, to free space. Their callers had got the results, or they were sandboxes or older runs of schedules.'}
     TokenRequest:
       type: object
       additionalProperties: false

@@ -54,7 +54,7 @@ var (
 		PauseAtDeadline PauseByDefault AutoResume Timeouts.Paused PublicPorts PortHost AllowHosts HostsVersion
 		Resources.MemoryReservation Resources.PidsReservation SaveEvery
 		Timeouts.Queue Timeouts.Pull Timeouts.Run Timeouts.Total Timeouts.Grace Timeouts.Idle
-		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention
+		InfrastructureRetries ProgramRetries RetryExitCodes RetryBackoff Delivery Lease Priority Labels Retention RetentionAsked Awaited
 		Placement.Zones Placement.Spread Placement.Constraints.Label Placement.Constraints.Values Placement.Constraints.Not
 		StoredSecrets.Variable StoredSecrets.Name StoredSecrets.Hosts HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority
 		Identities.Name Identities.Audience Identities.HasDefault Identities.TokenURL Identities.HeadersOnly
@@ -65,7 +65,7 @@ var (
 
 // notParsed are the fields of task.Spec that a control node sets itself.
 var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
-	"AwaitMachine PauseByDefault Stored.NeedsHoles StoredSecrets.Hosts " +
+	"Awaited AwaitMachine PauseByDefault Stored.NeedsHoles StoredSecrets.Hosts " +
 	"Identities.HasDefault Identities.TokenURL Identities.HeadersOnly " +
 	"HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 
@@ -143,7 +143,7 @@ var notAudited = []exception{
 	{`Spec.Timeouts.Queue Spec.Timeouts.Pull Spec.Timeouts.Run Spec.Timeouts.Total Spec.Timeouts.Grace Spec.Timeouts.Paused
 		Spec.Timeouts.Idle Spec.InfrastructureRetries Spec.ProgramRetries Spec.RetryExitCodes Spec.RetryBackoff Spec.Delivery
 		Spec.Lease Spec.Priority Spec.Retention Spec.PauseAtDeadline Spec.AutoResume Spec.SaveEvery DefaultSaveEvery
-		Spec.PauseByDefault Spec.AwaitMachine Spec.Placement.Zones Spec.Placement.Spread
+		Spec.PauseByDefault Spec.RetentionAsked Spec.Awaited Spec.AwaitMachine Spec.Placement.Zones Spec.Placement.Spread
 		Spec.Placement.Constraints.Label Spec.Placement.Constraints.Values Spec.Placement.Constraints.Not`,
 		"they say when, where and how long a task runs, and not what it may do"},
 	{"Spec.Pull Spec.HasAuth Spec.Stored.Digest Spec.Stored.Platform Spec.Stored.Saved Spec.Stored.NeedsHoles",

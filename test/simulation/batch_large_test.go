@@ -29,12 +29,12 @@ const (
 	spewingItems, spewBytes, batchSpool = 300, 60_000, 1 << 20
 )
 
-// A batch saturates the cluster, and has more records and output than the cluster keeps. The client
+// A batch saturates the cluster, and has more output than the cluster keeps. The client
 // is killed during the upload and while it follows the results, and the leader is killed three times.
 func TestALargeBatchSurvivesKillsAndSparesAnotherKey(t *testing.T) {
 	n := max(*batchItems, fewestItems)
 	o := simulation.Options{Agents: batchAgents, Capacity: task.Capacity{MilliCPU: slotsEach * 250, Memory: 8 << 30},
-		SpoolSize: batchSpool, MaxFinished: n / 2}
+		SpoolSize: batchSpool, MaxFinished: n}
 	simulation.Bubble(t, o, func(c *simulation.Cluster) {
 		t := c.T                          // the context of the outer test must not be used in the bubble
 		for i, node := range c.Controls { // so that an upload takes time, and entries are on their way at a kill
@@ -74,7 +74,6 @@ func TestALargeBatchSurvivesKillsAndSparesAnotherKey(t *testing.T) {
 			return
 		}
 		callers.Wait()
-		c.Until(time.Minute, "the batch's oldest records removed", func() bool { return c.Leader().Snapshot().Task(task.ID(b.tasks[0])) == nil })
 		c.Settle(time.Minute)
 		c.CheckInvariants()
 		b.checkStarts(c)

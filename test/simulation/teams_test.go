@@ -18,7 +18,7 @@ import (
 func runAs(c *simulation.Cluster, user, key string, req api.TaskRequest) *api.Task {
 	c.T.Helper()
 	client := c.Client.As(user)
-	got, err := client.Submit(context.Background(), req, api.SubmitOptions{Key: key})
+	got, err := client.Submit(context.Background(), req, api.SubmitOptions{Key: key, Awaited: true})
 	if err == nil {
 		got, err = client.Wait(context.Background(), got.ID)
 	}
@@ -41,8 +41,8 @@ func TestOneOwnerMakesNoTaskOfAnotherRunTwice(t *testing.T) {
 			c.T.Errorf("the repeated request got task %s, want %s with its stored result", again.ID, first.ID)
 		}
 		status, err := c.Client.As(simulation.Operator).Cluster(context.Background())
-		if err != nil || !strings.Contains(fmt.Sprint(status.Health.Warnings), "11 finished tasks were deleted") {
-			c.T.Errorf("got %+v, %v, want a warning for the operator", status.Health, err)
+		if err != nil || strings.Contains(fmt.Sprint(status.Health.Warnings), "room") {
+			c.T.Errorf("got %+v, %v, want no warning about results that were read", status.Health, err)
 		}
 	})
 }
@@ -55,7 +55,7 @@ func TestUsageSurvivesLeadersAndDeletedRecords(t *testing.T) {
 		var reserved float64
 		const rounds = 6
 		for round := range rounds {
-			got, err := client.Submit(ctx, failing, api.SubmitOptions{})
+			got, err := client.Submit(ctx, failing, api.SubmitOptions{Awaited: true})
 			if err != nil {
 				c.T.Fatal(err)
 			}
@@ -103,7 +103,7 @@ func TestSettingsApplyEverywhereWithoutARestart(t *testing.T) {
 		if _, err := c.Client.As(simulation.Admin).ChangeSettings(ctx, values); err != nil {
 			c.T.Fatal(err)
 		}
-		c.Until(time.Second, "the leader keeps one record", func() bool { return c.Leader().Snapshot().Counts().Finished == 1 })
+		c.Until(time.Minute, "the leader keeps one record", func() bool { return c.Leader().Snapshot().Counts().Finished == 1 })
 		leader := c.Leader()
 		leader.Crash()
 		leader.Restart()

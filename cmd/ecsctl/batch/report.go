@@ -148,12 +148,11 @@ func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
 	switch {
 	case r.gone > 0 && b.ResultsGone+latest.ResultsGone > 0: // the cluster of an earlier release neither counts nor repeats them
 		r.screen.say("to retry the items whose results are gone, and any that did not succeed: %s", r.how.retryCommand(b.ID, a.flags...))
-		r.screen.say("keep this output and that of the retry: in a cluster without an object store, the new results displace others")
 	case lacksItemFiles(latest): // the cluster refuses its retry
 		return
 	case a.retryHelps || r.failed.count == 0 && r.cancelled > 0 || r.failed.count > 0 && latest.Counts.Succeeded > 0:
-		// This command has printed the results that are gone, or soon will be. The warning of a retry may have another cause.
-		if !r.how.failed && (latest.ResultsGone > 0 || b.Warning != "" && b.RetryOf == "") {
+		// This command has printed the results that are gone.
+		if !r.how.failed && latest.ResultsGone > 0 {
 			a.flags = append(a.flags, "--failed-only")
 		}
 		r.screen.say("to retry the items that did not succeed: %s", r.how.retryCommand(latest.ID, a.flags...))

@@ -133,7 +133,8 @@ func (o *options) table() []flag {
 		{"paused-timeout", &r.Timeouts.Paused, "/timeouts/paused", "with --idle, the `DURATION` that the task may stay paused before its files are deleted (default 720h, at most 8760h)"},
 		{"stop-timeout", &o.grace, "/timeouts/grace", "`DURATION` that the program has after its stop signal before it is killed (default 10s)"},
 		{"stop-signal", &r.StopSignal, "/stop_signal", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)"},
-		{"retention", &r.Retention, "/retention", "`DURATION` for which the result is kept after the task's end (default 24h, or 7d with --schedule; at most 7d)"},
+		{"retention", &r.Retention, "/retention", "`DURATION` for which the result is kept after the task's end (default 24h, or 7d with --schedule; at most 7d); " +
+			"without this flag, a result that you have waited for may be deleted earlier"},
 		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default: a thirtieth of --timeout, from 10s to 5m)"},
 
 		{"rm", new(true), "", "accepted as in docker run, but containers are always removed"},

@@ -13,6 +13,7 @@ import (
 	"ecs/control/codec"
 	"ecs/control/intake"
 	"ecs/control/sandbox"
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -30,11 +31,12 @@ type Queue interface {
 
 // Submitter passes the tasks and batches of requests to package intake, for all protocols.
 type Submitter struct {
-	Admission *intake.Admission
-	Queue     Queue // may be nil
-	Pressure  *connection.Backpressure
-	Audit     *Auditor
-	Stats     *metrics.Metrics
+	Admission  *intake.Admission
+	Queue      Queue         // may be nil
+	ResultRead func(task.ID) // may be nil
+	Pressure   *connection.Backpressure
+	Audit      *Auditor
+	Stats      *metrics.Metrics
 }
 
 // RefuseEarly refuses a new task if the cluster can't accept it. Call it before the body is
@@ -78,6 +80,15 @@ func (s *Submitter) Submit(r *Request, work intake.Submission) (got intake.Recei
 		s.Audit.Begun(r)
 	}
 	return got, nil
+}
+
+// Delivered notes that a request has waited for a task and got its result, so that the record may go early. Other keys do
+// not count, because the key that has submitted the task may still come back for it.
+func (s *Submitter) Delivered(r *Request, t *task.Task) {
+	isCaller := r.Caller.Key == t.Submitter() && r.Method != http.MethodHead
+	if s.ResultRead != nil && isCaller && state.KindOf(t) == state.Awaited {
+		s.ResultRead(t.ID)
+	}
 }
 
 // ReportTimes computes the times of a finished task and sets the Server-Timing header. If

@@ -49,19 +49,20 @@ func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, closing <-chan s
 
 // Serve upgrades a request to a WebSocket that is attached to t, and returns when the attachment has ended. The
 // attachment counts against the limit of owner. Serve calls opened as soon as the WebSocket is open. If it returns an
-// error, it has not answered the request.
-func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, owner string, t *task.Task, from Resume, opened func()) error {
+// error, it has not answered the request. ended means that the client was sent the result.
+func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, owner string, t *task.Task, from Resume,
+	opened func()) (ended bool, _ error) {
 	if err := needWebSocket(r); err != nil {
-		return err
+		return false, err
 	}
 	if err := s.enter(owner); err != nil {
-		return err
+		return false, err
 	}
 	defer s.leave(owner)
 	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{api.AttachProtocol}})
 	if err != nil {
 		s.log.DebugContext(r.Context(), "cannot open a WebSocket", "task", t.ID, "err", err)
-		return nil // Accept has sent the error
+		return false, nil // Accept has sent the error
 	}
 	opened()
 	conn.SetReadLimit(1 + max(api.AttachPiece, api.AttachText))
@@ -73,10 +74,10 @@ func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, owner string
 	}
 	if code == 0 {
 		_ = conn.CloseNow() // the client has disconnected
-		return nil
+		return false, nil
 	}
 	_ = conn.Close(code, reason) // an error means that the client has disconnected
-	return nil
+	return code == api.CloseEnded, nil
 }
 
 // needWebSocket refuses a request that does not ask for a WebSocket.

@@ -43,10 +43,14 @@ func (h *Resource) attach(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	return h.Attachments.Serve(w, r.Request, r.Caller.Owner, t, from, func() {
+	ended, err := h.Attachments.Serve(w, r.Request, r.Caller.Owner, t, from, func() {
 		r.Task = t.ID
 		h.Audit.Begun(r)
 	})
+	if ended {
+		h.Submitter.Delivered(r, t)
+	}
+	return err
 }
 
 func resumeOf(r *route.Request) (stream.Resume, error) {

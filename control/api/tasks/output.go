@@ -30,6 +30,7 @@ func (h *Resource) events(w http.ResponseWriter, r *route.Request) error {
 		h.Log.DebugContext(r.Context(), "events ended early", "task", t.ID, "err", err)
 		panic(http.ErrAbortHandler)
 	}
+	h.Submitter.Delivered(r, t)
 	return nil
 }
 

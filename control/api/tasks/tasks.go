@@ -83,6 +83,7 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	req.Spec.AwaitReader = wantsAllOutput(r)
+	req.Spec.Awaited = req.Spec.AwaitReader || r.Header.Get(api.HeaderAwaited) == "true"
 	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: wait > 0})
 	if err != nil {
 		return err
@@ -258,7 +259,7 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 		}
 	}
 	if t.State == task.Finished {
-		return h.writeFinished(w, r, t, opts.inline, own)
+		return h.writeFinished(w, r, t, opts, own)
 	}
 	v := codec.RenderTask(t, h.State.Snapshot())
 	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
@@ -270,13 +271,13 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	return route.WriteJSON(w, opts.unfinished, v)
 }
 
-// writeFinished sends a finished task with up to maxInline bytes of each stream and the times of
+// writeFinished sends a finished task with up to opts.inline bytes of each stream and the times of
 // its steps. own is nil if the task was not submitted by this request.
-func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *task.Task, maxInline int64, own *codec.NodeTimes) error {
+func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *task.Task, opts answerOptions, own *codec.NodeTimes) error {
 	if own != nil {
 		own.Finished = h.Now()
 	}
-	maxInline = min(maxInline, h.Memory.Most()/2)
+	maxInline := min(opts.inline, h.Memory.Most()/2)
 	need := stream.InlineMemory(t, maxInline)
 	reader := r.Caller.Owner // charge the caller, so that an operator does not use up the share of the task's owner
 	if !h.Memory.Reserve(reader, need) {
@@ -300,7 +301,10 @@ func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *tas
 	v.Times, v.OverheadMS, v.OutputIncomplete = &times, codec.Millis(overhead), incomplete
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
-	_ = codec.WriteTask(w, &v, output[0], output[1]) // an error means that the client has disconnected
+	err = codec.WriteTask(w, &v, output[0], output[1]) // an error means that the client has disconnected
+	if err == nil && opts.wait > 0 && r.Context().Err() == nil {
+		h.Submitter.Delivered(r, t)
+	}
 	return nil
 }
 

@@ -129,6 +129,7 @@ func (h *Resource) answer(w http.ResponseWriter, r *route.Request, t *task.Task,
 	if outcome == task.QueueExpired {
 		p.RetryAfter = max(h.Problems.QueueRetryAfter(r, task.CodeQueueFull), p.RetryAfter)
 	}
+	h.Submitter.Delivered(r, t)
 	p.Code, p.Detail, p.Task = api.Code(outcome), detail, string(t.ID)
 	return &p
 }
@@ -166,7 +167,9 @@ func (h *Resource) exited(w http.ResponseWriter, r *route.Request, t *task.Task,
 	out.WriteString(`","stderr":"`)
 	h.base64Of(r, out, t, api.Stderr)
 	out.WriteString("\"}\n")
-	_ = out.Flush() // an error means that the client has disconnected
+	if out.Flush() == nil && r.Context().Err() == nil { // otherwise the client has disconnected
+		h.Submitter.Delivered(r, t)
+	}
 	return nil
 }
 

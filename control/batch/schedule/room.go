@@ -8,7 +8,7 @@ import (
 
 const (
 	// maxRuns is how many runs of one owner's schedules may be unfinished. Further runs wait, so that half of the
-	// owner's batches remain for its other work.
+	// owner's unfinished batches remain for its other work.
 	maxRuns = 512
 	// maxOverlapping is how many of them one schedule may have, so that one whose runs hang does not hold up the others.
 	maxOverlapping = 100
@@ -24,10 +24,7 @@ type room struct {
 func roomOf(sn *state.Snapshot, owner string) *room {
 	r := &room{runs: maxRuns, unfinished: make(map[string][]*state.Batch)}
 	var own, all int64
-	for b := range sn.Batches() {
-		if b.Finished() {
-			continue
-		}
+	for b := range sn.OpenBatches() {
 		if all += b.Bytes(); b.Template.Owner != owner {
 			continue
 		}

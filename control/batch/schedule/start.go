@@ -28,6 +28,9 @@ func (x *Service) admit(ctx context.Context, s *state.Schedule, at time.Time, ke
 	if stopped != "" {
 		return nil, 0, &task.Error{Code: task.CodeForbidden, Message: stopped}
 	}
+	if err := x.Admission.Batches.RefuseRun(s.Input); err != nil {
+		return nil, 0, err
+	}
 	t, quota, err := x.Admission.AdmitRun(ctx, s.Input, who, key)
 	if err == nil && !setsTime(s) {
 		t.Spec.Env = append(slices.Clone(t.Spec.Env), timeVariable+"="+times.In(at).Format(time.RFC3339))

@@ -13,6 +13,7 @@ import (
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/replica"
+	"ecs/control/room"
 	"ecs/control/store/objects"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
@@ -34,6 +35,7 @@ type Config struct {
 	Comparison func() *api.Comparison
 	Settings   func() api.ClusterSettings
 	Backups    func() *api.Backups
+	Room       func() room.Limits
 	Objects    *objects.Store // nil: there is no object store
 	Monitor    *objects.Monitor
 	Copier     *objects.Copier
@@ -84,7 +86,7 @@ func (r *Reporter) Info() api.Cluster {
 	}
 	info.GossipKey, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
 	info.Demand.ScalerError, _ = r.scalerError.Load().(string)
-	info.Health.Warnings = slices.Concat(r.othersEnding(members, time.Now()), r.othersDisks(members), recordsGoEarly(r.cfg.Peers.Snapshot(), time.Now()))
+	info.Health.Warnings = slices.Concat(r.othersEnding(members, time.Now()), r.othersDisks(members), roomWarnings(r.roomUsage()))
 	for _, problem := range r.cfg.Settings().Problems {
 		info.Health.Warnings = append(info.Health.Warnings, problem+" (runbook: Control nodes differ in a setting)")
 	}

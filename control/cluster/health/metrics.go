@@ -42,6 +42,9 @@ func (r *Reporter) Measure(set func(name string, value float64, labels ...string
 	}
 	set("ecs_setting_problems", float64(len(r.cfg.Settings().Problems)))
 	r.measureObjectStore(set)
+	for _, u := range r.roomUsage() {
+		set("ecs_result_room_used_ratio", u.Ratio, u.Pool)
+	}
 	measureState(r.cfg.Peers.Snapshot(), time.Now(), set)
 }
 

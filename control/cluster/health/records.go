@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"ecs/control/room"
 	"ecs/control/state"
+	"ecs/internal/access"
 )
 
 // deletedEarly counts the records that were deleted before their retention ended, yesterday and today (UTC).
@@ -17,12 +19,29 @@ func deletedEarly(sn *state.Snapshot, now time.Time) (records int64) {
 	return records
 }
 
-// recordsGoEarly returns a warning if deletedEarly finds any records.
-func recordsGoEarly(sn *state.Snapshot, now time.Time) []string {
-	n := deletedEarly(sn, now)
-	if n == 0 {
-		return nil
+// warnAbove is the part of a pool of results above which operators are warned.
+const warnAbove = 0.6
+
+// poolTexts describe the pools of room.Usage, and what an operator can do about them.
+var poolTexts = map[string]struct{ content, remedy string }{
+	"tasks":   {"tasks that are detached or have a chosen retention", "raise the setting max_finished"},
+	"unread":  {"results that no waiting caller has fetched", "raise the setting max_finished"},
+	"batches": {"batches", "delete finished ones with `ecsctl batch rm`"},
+	"items":   {"the items of batches", "give the cluster an object store or raise the setting max_finished"},
+}
+
+// roomWarnings returns a warning for each pool of results that will soon refuse work.
+func roomWarnings(pools []room.Usage) (warnings []string) {
+	for _, u := range pools {
+		if text := poolTexts[u.Pool]; u.Ratio >= warnAbove {
+			warnings = append(warnings, fmt.Sprintf("%.0f%% of the room for %s is used, most of it by %s, whose new work is refused at 100%%: "+
+				"ask for a shorter retention, or %s (runbook: The room for results runs out)",
+				100*u.Ratio, text.content, access.OwnerText(u.Owner), text.remedy))
+		}
 	}
-	return []string{fmt.Sprintf("since yesterday, %d finished tasks were deleted with their results and idempotency keys before their retention ended: "+
-		"`ecsctl usage` shows their owners, who can choose a shorter retention, or you can raise the setting max_finished (runbook: Records are deleted early)", n)}
+	return warnings
+}
+
+func (r *Reporter) roomUsage() []room.Usage {
+	return room.UsageOf(r.cfg.Peers.Snapshot(), r.cfg.Room())
 }

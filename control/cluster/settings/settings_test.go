@@ -149,7 +149,7 @@ func TestARefusedChangeChangesNothing(t *testing.T) {
 	c.must(os.WriteFile(other, []byte("no log"), 0o600))
 	for arg, want := range map[string]string{
 		"max_finishd=1": "did you mean max_finished?", "data_dir=/": "not a setting of the whole cluster", "tls_versions=TLSv1.3": "when a control node starts",
-		"max_finished=many": `"many" is not a whole number`, "max_finished=0": "max_finished 0: want 1 or more", "e2b_isolation=gvisr": "e2b_isolation",
+		"max_finished=many": `"many" is not a whole number`, "max_finished=-1": "max_finished -1: want 1 or more", "e2b_isolation=gvisr": "e2b_isolation",
 		"htpasswd_role=run": "could lock you out", "key-rate=2": "given twice", "webhook_allow=x": "webhook_allow: want addresses", "object_store": "different object stores",
 		"audit_log=audit.log": "not an absolute path", "audit_log=" + other: "is not a log", "audit_log=" + other + "-missing/a": "no file can be created",
 	} {

@@ -15,7 +15,7 @@ import (
 	"ecs/control/cluster/upgrade"
 	"ecs/control/codec"
 	"ecs/control/limit"
-	"ecs/control/scheduler"
+	"ecs/control/room"
 	"ecs/control/store/backups"
 	"ecs/internal/access"
 	"ecs/internal/backupfile"
@@ -75,7 +75,9 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.Var(&v.HtpasswdRole, "htpasswd-role", "`ROLE` of the keys in the htpasswd file: run (their own tasks), operate (all tasks) or admin")
 	fs.DurationVar(&v.MaxKeyLife, "max-key-life", 0, "longest `DURATION` for which an API key can be created or extended, "+
 		"and the life of a new key without --expires; existing keys keep their expiry; 0: no limit")
-	fs.IntVar(&v.MaxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends, and as many items of batches; docs/reference/performance.md says what they need")
+	fs.IntVar(&v.MaxFinished, "max-finished", 0, "`N` results of tasks that the cluster keeps for their retention, and as many of items "+
+		"without an object store; beyond it, new work of the owners with the most results is refused; "+
+		"0: about 85,000 for each GiB of the control node's memory, but from 100,000 to 1,000,000")
 	fs.StringVar(&v.ObjectStore, "object-store", "", "`URL` of the store that keeps output and files when their agent is gone: gs://BUCKET/PREFIX, s3://BUCKET/PREFIX?endpoint=URL&region=REGION or file:///DIRECTORY, where the prefix and the options may be left out; empty: they stay on the agents")
 	fs.Var(&v.MaxResult, "max-result", "maximum `SIZE` that a task may keep in the object store of each stream, and of its files")
 	fs.StringVar(&v.Backups.Key, "backup-key", "", "public `KEY` for which the cluster encrypts the backups that it writes into its object store, as ecsctl cluster backup enable sets it; empty: it writes none")
@@ -123,8 +125,8 @@ func (v *Values) Check() error {
 			faults = append(faults, fmt.Errorf("--%s %d: want 0 to %d", f.name, *f.value, access.MaxLimit))
 		}
 	}
-	if v.MaxFinished < 1 {
-		faults = append(faults, fmt.Errorf("--max-finished %d: want 1 or more", v.MaxFinished))
+	if v.MaxFinished < 0 {
+		faults = append(faults, fmt.Errorf("--max-finished %d: want 1 or more, or 0 for the default", v.MaxFinished))
 	}
 	if v.CompareInterval != 0 && v.CompareInterval < time.Second {
 		faults = append(faults, fmt.Errorf("--compare-interval %s: want 1s or more, or 0 for no checks", v.CompareInterval))
@@ -238,4 +240,12 @@ func parsePrefixes(list []string) ([]netip.Prefix, error) {
 		all = append(all, prefix.Masked())
 	}
 	return all, nil
+}
+
+// RecordLimit returns MaxFinished, or its default on this machine.
+func (v *Values) RecordLimit() int {
+	if v.MaxFinished == 0 {
+		return room.DefaultMaxFinished()
+	}
+	return v.MaxFinished
 }

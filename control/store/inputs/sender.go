@@ -86,7 +86,7 @@ func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
 		})
 	}
 	sources := make(map[task.ID]*batchFiles)
-	for b := range sn.Batches() {
+	for b := range sn.OpenBatches() {
 		if b.RetryOf != "" && b.AwaitsFiles() {
 			s.keep(ctx, task.AttemptID{Task: b.ID()}, func(ctx context.Context) { s.copy(ctx, b) })
 		}

@@ -51,7 +51,8 @@ type kind struct {
 }
 
 func kinds(image string) map[string]kind {
-	v2 := fmt.Sprintf(`{"image":%q,"command":["echo","hi"],"labels":{"load":"test"},"retention":"10m"}`, image)
+	// With a longer retention, the results of a high rate would use up the room of the key's owner.
+	v2 := fmt.Sprintf(`{"image":%q,"command":["echo","hi"],"labels":{"load":"test"},"retention":"30s"}`, image)
 	return map[string]kind{
 		"run":     {http.MethodPost, "/v2/tasks?wait=60s", v2, http.StatusOK},
 		"submit":  {http.MethodPost, "/v2/tasks", v2, http.StatusAccepted},

@@ -117,7 +117,8 @@ class Client:
         `idempotency_key`. The task also keeps running if the interruption comes before the cluster has returned the
         task's id.
         """
-        task, record = self._submit(image, command, options, idempotency_key, attach=on_output is not None)
+        attach = on_output is not None
+        task, record = self._submit(image, command, options, idempotency_key, attach=attach, awaited=True)
         with owning(task, keep=idempotency_key is not None):
             task._supply(record)
             missed = None if on_output is None else _pass_output(task, on_output)
@@ -136,6 +137,9 @@ class Client:
         **options: Unpack[TaskOptions],
     ) -> Task:
         """Submit a task, and return without waiting for its result.
+
+        The result stays for its whole `retention`, even after you have read it. If the cluster has no room for it, the
+        call raises an APIError with the code "no_room". A busy service should use `run`, which needs no such room.
 
         The call returns when the cluster has stored the task, and the task's node has received any large files. If the
         call is interrupted before the files have arrived, or the files are refused, the task is cancelled, unless the
@@ -421,11 +425,19 @@ class Client:
             query["cursor"] = page["next_cursor"]
 
     def _submit(
-        self, image: str, command: Sequence[Argument], options: TaskOptions, key: str | None, attach: bool
+        self,
+        image: str,
+        command: Sequence[Argument],
+        options: TaskOptions,
+        key: str | None,
+        attach: bool,
+        awaited: bool = False,
     ) -> tuple[Task, dict[str, Any]]:
         headers = {"Content-Type": "application/json", **key_header(key)}
         if attach:
             headers["X-ECS-Attached"] = "true"
+        if awaited:
+            headers["X-ECS-Awaited"] = "true"
         request = task_request(image, command, options)
         files = Archive(options["files"]) if options.get("files") else None
         if files:

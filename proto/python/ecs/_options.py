@@ -201,7 +201,10 @@ class TaskOptions(TypedDict, total=False):
     max_outputs: Size
     """How many bytes of the files in `outputs` are kept."""
     retention: Duration
-    """How long the finished task is kept. For a batch, the time counts from the end of the last item."""
+    """How long the finished task is kept. For a batch, the time counts from the end of the last item.
+
+    Without this option, a result that `Client.run` has returned may be deleted earlier.
+    """
     labels: Mapping[str, str]
     """Names and values by which you can find the task."""
     webhook: Webhook

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"ecs/control/scheduler"
+	"ecs/control/state"
 	"ecs/internal/backupfile"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
@@ -45,7 +45,7 @@ func measureBackups(ctx context.Context, o options) (*backupCost, error) {
 	defer leader.Close()
 	result := new(backupCost)
 	// The leader removes finished tasks in batches, so their number varies a little.
-	for result.Records < scheduler.DefaultMaxFinished*99/100 {
+	for result.Records < state.UsualRecords*99/100 {
 		_, _, failed := caller.closed(ctx, hashingInFlight, 5*time.Second)
 		info, err := leader.Cluster(ctx)
 		if err := errors.Join(failed, err); err != nil {

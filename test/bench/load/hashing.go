@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"ecs/control/scheduler"
+	"ecs/control/state"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
@@ -72,7 +72,7 @@ func measureHashing(ctx context.Context, o options) (*hashing, error) {
 			result.Comparisons++
 		}
 		// The leader removes finished tasks in batches, so their number varies a little.
-		full = full || info.Tasks.Finished >= scheduler.DefaultMaxFinished*99/100
+		full = full || info.Tasks.Finished >= state.UsualRecords*99/100
 	}
 	if during.tasks == 0 || between.tasks == 0 {
 		return nil, errors.New("the comparisons were too short to be measured")

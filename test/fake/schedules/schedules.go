@@ -21,12 +21,12 @@ const Owner = "ann"
 type State struct {
 	*state.Store
 	Now   time.Time
-	t     *testing.T
+	t     testing.TB
 	index uint64
 }
 
 // New returns an empty state in the middle of a month.
-func New(t *testing.T) *State {
+func New(t testing.TB) *State {
 	return &State{Store: state.NewStore(state.Limits{}), Now: time.Date(2030, 1, 15, 12, 0, 0, 0, time.UTC), t: t}
 }
 

@@ -1,0 +1,97 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"iter"
+
+	"ecs/control/state/tree"
+	"ecs/internal/task"
+)
+
+// batchIndexes spare most readers a look at all batches, of which tens of thousands may be finished.
+type batchIndexes struct {
+	open   tree.Index[task.ID] // the unfinished batches
+	keys   tree.Index[batchKey]
+	memory int64 // the sum of batchKey.memory
+}
+
+// batchKey finds a batch by its owner and idempotency key. Batches without a key have an entry too.
+type batchKey struct {
+	sum    [16]byte // see keyOf
+	id     task.ID
+	memory int64 // Batch.Memory when the entry was made
+}
+
+func (a batchKey) less(b batchKey) bool {
+	if a.sum != b.sum {
+		return bytes.Compare(a.sum[:], b.sum[:]) < 0
+	}
+	return a.id < b.id
+}
+
+func newBatchIndexes() batchIndexes {
+	return batchIndexes{open: tree.NewIndex(degree, cmp.Less[task.ID]), keys: tree.NewIndex(degree, batchKey.less)}
+}
+
+func keyOfBatch(b *Batch) batchKey {
+	return batchKey{sum: keyOf(b.Template.Owner, b.Template.Key).sum, id: b.ID(), memory: b.Memory()}
+}
+
+func (x *batchIndexes) add(b *Batch) {
+	key := keyOfBatch(b)
+	x.keys.Insert(key)
+	x.memory += key.memory
+	if !b.Finished() {
+		x.open.Insert(b.ID())
+	}
+}
+
+func (x *batchIndexes) remove(b *Batch) {
+	if key, ok := x.keys.Current().Get(keyOfBatch(b)); ok {
+		x.keys.Remove(key)
+		x.memory -= key.memory
+		x.open.Remove(b.ID())
+	}
+}
+
+// BatchMemory returns about the sum of Batch.Memory for all batches.
+func (sn *Snapshot) BatchMemory() int64 { return sn.batchMemory }
+
+// OpenBatches iterates over the batches that have not finished, by ID.
+func (sn *Snapshot) OpenBatches() iter.Seq[*Batch] { return batchesIn(sn.batches, sn.openBatches) }
+
+func (c *change) openBatches() iter.Seq[*Batch] {
+	return batchesIn(c.batches.byID, c.batchIndex.open.Current())
+}
+
+func batchesIn(all tree.Reader[*Batch], ids tree.Sorted[task.ID]) iter.Seq[*Batch] {
+	return func(yield func(*Batch) bool) {
+		ids.Scan(func(id task.ID) bool {
+			b, _ := all.Get([]byte(id))
+			return yield(b)
+		})
+	}
+}
+
+// BatchByKey finds an owner's batch by its idempotency key, or returns nil.
+func (sn *Snapshot) BatchByKey(owner, key string) *Batch {
+	return findBatch(sn.batches, sn.batchKeys, owner, key)
+}
+
+func (c *change) batchByKey(owner, key string) *Batch {
+	return findBatch(c.batches.byID, c.batchIndex.keys.Current(), owner, key)
+}
+
+func findBatch(all tree.Reader[*Batch], keys tree.Sorted[batchKey], owner, key string) *Batch {
+	if key == "" {
+		return nil
+	}
+	sum := keyOf(owner, key).sum
+	found, ok := keys.Ceiling(batchKey{sum: sum})
+	if !ok || found.sum != sum {
+		return nil
+	}
+	b, _ := all.Get([]byte(found.id))
+	return b
+}
