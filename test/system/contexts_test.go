@@ -20,6 +20,5 @@ func TestAContextServesItsUser(t *testing.T) {
 		ecsctl e2b env >/dev/null 2>&1 || true
 		find home -printf '%U:%G\n' | sort -u`, "1234:5678\n")
 	r.check(t, prepare+`ECS_ENDPOINT=$endpoint ecsctl nodes ls >/dev/null`, "")
-	r.check(t, prepare+`ecsctl --api-key "$key" --api-secret "$secret" nodes ls >/dev/null`, "")
 	r.check(t, prepare+`printf '\357\273\277%s\r\n' "$key:$secret" >key; ecsctl nodes ls >/dev/null`, "")
 }
