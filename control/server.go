@@ -269,7 +269,6 @@ func (s *Server) settingsConfig() settings.Config {
 			}
 			return ids
 		},
-		NewDefaults: s.cfg.Guard != nil && s.cfg.Guard.ClosedByDefault(),
 		Provisional: s.replica.Provisional,
 		CheckStore:  s.objects.CheckChange,
 		Apply:       func(v *settings.Values) { s.objects.Configure(v.ObjectStore, int64(v.MaxResult)) },

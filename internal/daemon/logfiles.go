@@ -25,11 +25,11 @@ func usualLog() telemetry.Keep {
 	return telemetry.Keep{Bytes: 256 << 20, Files: 8, Age: 90 * 24 * time.Hour}
 }
 
-// Define declares the settings, whose names begin with name. usual are the defaults
-// of the limits.
-func (l *LogFiles) Define(fs *flag.FlagSet, name, about string, usual telemetry.Keep) {
+// Define declares the settings, whose names begin with name. path is the default file, and usual
+// are the defaults of the limits.
+func (l *LogFiles) Define(fs *flag.FlagSet, name, path, about string, usual telemetry.Keep) {
 	*l = LogFiles{name: name, size: Bytes(usual.Bytes)}
-	fs.StringVar(&l.Path, name, "", about)
+	fs.StringVar(&l.Path, name, path, about)
 	fs.Var(&l.size, name+"-size", "maximum `SIZE` of all its files; the oldest is removed first; 0: no limit")
 	fs.IntVar(&l.files, name+"-files", usual.Files, "maximum number `N` of its files, each with an equal part of the size; 0: no limit")
 	fs.DurationVar(&l.age, name+"-age", usual.Age, "`DURATION` after which its records are removed; 0: never")

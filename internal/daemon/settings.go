@@ -56,7 +56,7 @@ func newSettings(p Program) *settings {
 	s.flags.BoolVar(&s.version, "version", false, "print the version and exit")
 	s.flags.BoolVar(&s.man, "man", false, "print the manual page for man -l, and exit")
 	s.flags.TextVar(&s.level, "log-level", slog.LevelInfo, "minimum `LEVEL` of log messages: debug, info, warn or error")
-	s.log.Define(s.flags, "log", "`FILE` for log messages; empty: standard error, which systemd's journal keeps", usualLog())
+	s.log.Define(s.flags, "log", "", "`FILE` for log messages; empty: standard error, which systemd's journal keeps", usualLog())
 	s.flags.StringVar(&s.debugAddr, "debug-addr", "", "loopback `HOST:PORT` for Go's profiles under /debug/pprof/; empty: none")
 	p.Define(s.flags)
 	s.flags.VisitAll(DescribeType)

@@ -32,8 +32,6 @@ const (
 	ConfigDir = "/etc/ecs"
 	// BackupKey is where `ecsctl cluster init` leaves the private key for backups. No daemon needs it.
 	BackupKey = ConfigDir + "/backup.key"
-	// AuditLog is in the directory that the control node's unit and image provide for logs.
-	AuditLog = "/var/log/ecs/audit.log"
 )
 
 // Daemon is a control node or an agent on this machine.

@@ -41,8 +41,6 @@ type Founder struct {
 	Endpoints []string
 	Roots     func() (*x509.CertPool, error) // see Access
 	Say       func(string)
-	// AuditLog, if it is set, becomes the audit log of a new cluster.
-	AuditLog string
 	// SetUp, if it is set, is called when a new cluster has formed. Each run calls it until it has succeeded.
 	SetUp func(context.Context, Daemon) error
 }
@@ -70,11 +68,6 @@ func (f Founder) Create(ctx context.Context, name string) error {
 	isNew, err := Unfinished(control.Files().Files)
 	if err != nil {
 		return err
-	}
-	if isNew && f.AuditLog != "" {
-		if err := f.startAuditLog(ctx, control); err != nil {
-			return fmt.Errorf("turn on the audit log: %w%s", err, repeat)
-		}
 	}
 	if isNew && f.SetUp != nil {
 		if err := f.SetUp(ctx, control); err != nil {

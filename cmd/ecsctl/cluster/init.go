@@ -31,8 +31,6 @@ func clusterInit(e *cli.Env) *cobra.Command {
 			"it changes nothing and prints new join commands.\n\n" +
 			"A new cluster backs itself up every hour, once it has an object store. The command writes the\n" +
 			"private key for the backups to a file, which you move to a safe place.\n\n" +
-			"Unless you give --data-dir, or the control node has its own setting audit_log, a new cluster\n" +
-			"writes its audit log to " + enroll.AuditLog + ".\n\n" +
 			"Use --endpoint if other machines reach the HTTP API at another URL than the control node's\n" +
 			"own, such as that of a load balancer.",
 		Example: "  ecsctl cluster init production --object-store s3://my-bucket"}
@@ -66,7 +64,6 @@ func newFounder(e *cli.Env, dataDir string) enroll.Founder {
 	founder := enroll.Founder{Dir: dataDir, Roots: access.Roots, Say: e.Progress}
 	if dataDir == "" {
 		founder.Dir, founder.AgentDir = enroll.ControlDir, enroll.AgentDir
-		founder.AuditLog = enroll.AuditLog
 	}
 	if e.Target.Endpoint != "" { // Only the flag counts here, not ECS_ENDPOINT.
 		founder.Endpoints = access.Endpoints

@@ -8,9 +8,22 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"ecs/internal/telemetry"
 )
+
+// logsDir is the directory that the control node's systemd unit and its container image provide for logs.
+const logsDir, auditName = "/var/log/ecs", "audit.log"
+
+// defaultAuditPath returns the default of the setting audit_log. systemd and the image announce their directory in a
+// variable. Any other control node has no place for the log until its operator names one.
+func defaultAuditPath() string {
+	if !slices.Contains(filepath.SplitList(os.Getenv("LOGS_DIRECTORY")), logsDir) {
+		return ""
+	}
+	return filepath.Join(logsDir, auditName)
+}
 
 // auditFile moves a node's audit log to the file that the settings name.
 type auditFile struct {

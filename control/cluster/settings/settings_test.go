@@ -106,20 +106,19 @@ func TestTheTableAndTheValuesAgree(t *testing.T) {
 	}
 }
 
-func TestOnlyANewClusterHasTheSudoUserByDefault(t *testing.T) {
-	c := newCluster(t, state.LogVersionSettings)
-	cfg := c.join("c1", nil).cfg
-	for _, isNew := range []bool{false, true} {
-		cfg.NewDefaults = isNew
-		s, err := New(cfg)
-		c.must(err)
-		if got := shown(s, "e2b_sudo_user"); s.Current().E2B.SudoUser != isNew || (got.Value == "true") != isNew || got.Source != api.SourceDefault {
-			t.Errorf("new cluster %t: got %t, shown as %+v", isNew, s.Current().E2B.SudoUser, got)
-		}
+func TestTheDefaultsNeedNoSetting(t *testing.T) {
+	t.Setenv("LOGS_DIRECTORY", "/var/log/ecs")
+	values, _, err := parse(nil)
+	if err != nil || !values.E2B.SudoUser || values.AuditLog.Path != "/var/log/ecs/audit.log" {
+		t.Errorf("got %+v, %v, want E2B's user and an audit log", values, err)
 	}
-	cfg.Local = map[string]string{"e2b_sudo_user": "false"}
-	if s, err := New(cfg); err != nil || s.Current().E2B.SudoUser {
-		t.Errorf("a node's file does not override the default: %v", err)
+	values, _, err = parse(map[string]string{"e2b_sudo_user": "false", "audit_log": ""})
+	if err != nil || values.E2B.SudoUser || values.AuditLog.Path != "" {
+		t.Errorf("got %+v, %v, want both turned off", values, err)
+	}
+	t.Setenv("LOGS_DIRECTORY", "/var/log/another-service")
+	if values, _, err = parse(nil); err != nil || values.AuditLog.Path != "" {
+		t.Errorf("got %+v, %v, want no audit log in another service's directory", values, err)
 	}
 }
 

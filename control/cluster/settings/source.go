@@ -30,10 +30,8 @@ type State interface {
 type Config struct {
 	ID, Name, RPCAddr string            // of this control node
 	Local             map[string]string // see Given
-	// NewDefaults selects the defaults for a cluster that release 1.4.0 or a later one has created.
-	NewDefaults bool
-	State       State
-	Members     func() []string // returns the ids of all control nodes
+	State             State
+	Members           func() []string // returns the ids of all control nodes
 	// Provisional reports whether this node was restored, and may still need the addresses of the earlier nodes.
 	Provisional func() bool
 	// Apply passes new values to the parts of the node that do not ask for them at each use.
@@ -71,16 +69,8 @@ func New(cfg Config) (*Source, error) {
 	}
 	s.audit = auditFile{log: cfg.Audit, path: values.AuditLog.Path, local: values.AuditLog.Path}
 	s.latest.Store(&inEffect{from: cfg.State.Snapshot().Settings(), values: values, texts: texts})
-	_, s.defaults, err = parse(s.changedDefaults())
+	_, s.defaults, err = parse(nil)
 	return s, err
-}
-
-// changedDefaults returns the defaults of this cluster that differ from those of the flags. An upgrade must not change how a cluster behaves.
-func (s *Source) changedDefaults() map[string]string {
-	if s.cfg.NewDefaults {
-		return map[string]string{"e2b_sudo_user": "true"}
-	}
-	return map[string]string{}
 }
 
 // Current returns the values for this node's current state. The caller must not change them.
@@ -98,7 +88,7 @@ func (s *Source) current() *inEffect {
 
 // merged returns the local values, overridden by those that admins have set.
 func (s *Source) merged(set map[string]state.Setting) map[string]string {
-	given := s.changedDefaults()
+	given := map[string]string{}
 	maps.Copy(given, s.cfg.Local)
 	for name, setting := range set {
 		given[name] = setting.Value

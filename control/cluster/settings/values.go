@@ -68,7 +68,7 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.StringVar(&v.E2B.CPUReservation, "e2b-cpu-reservation", e2b.CPUReservation, "`N` processors that each sandbox of E2B's clients reserves, such as 0.25 or 1m")
 	fs.StringVar(&v.E2B.MemoryReservation, "e2b-memory-reservation", "", "`SIZE` of the memory that each sandbox of E2B's clients reserves, which needs --overbook-memory; empty: all of --e2b-memory")
 	fs.BoolVar(&v.E2B.HostLists, "e2b-host-lists", false, "start every sandbox of E2B's clients with an egress allowlist, so that updateNetwork can change it; such sandboxes have only TCP, and need nodes that can enforce allowlists")
-	fs.BoolVar(&v.E2B.SudoUser, "e2b-sudo-user", false, "make new sandboxes of E2B's clients behave as E2B's do: base runs as user in /home/user, that user may use sudo, and file calls can write anywhere; on by default if release 1.4.0 or later has created the cluster")
+	fs.BoolVar(&v.E2B.SudoUser, "e2b-sudo-user", true, "make new sandboxes of E2B's clients behave as E2B's do: base runs as user in /home/user, that user may use sudo, and file calls can write anywhere")
 	fs.BoolVar(&v.OverbookMemory, "overbook-memory", false, "let tasks reserve less memory than their limit; when a node runs short, the task that is furthest above its reservation loses a process")
 	fs.StringVar(&v.portDomain, "port-domain", portdomain.Local, "`DOMAIN` whose subdomains are the HTTP addresses of the ports of tasks, with :PORT if browsers use another port than the API's clients; it needs wildcard DNS and a wildcard certificate")
 	fs.BoolVar(&v.Ports.AllowPublic, "allow-public-ports", false, "let tasks have ports that anybody can open without a link; E2B's clients ask for that with allowPublicTraffic, which opens all ports of a sandbox")
@@ -87,7 +87,8 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.DurationVar(&v.CompareInterval, "compare-interval", compare.DefaultInterval, "`DURATION` between the leader's checks that all control nodes have the same state; 0: no checks")
 	fs.BoolVar(&v.AuditArgv, "audit-argv", false, "write command lines to the audit log as text instead of hashes; they may contain secrets")
 	v.Identity.Define(fs)
-	v.AuditLog.Define(fs, "audit-log", "`FILE` for the audit log, as JSON lines; empty: none", usualAuditLog())
+	v.AuditLog.Define(fs, "audit-log", defaultAuditPath(), "`FILE` for the audit log, as JSON lines; empty: none. "+
+		"The service of the package and the container image have the default "+logsDir+"/"+auditName, usualAuditLog())
 }
 
 // limitFlag is a setting that limits callers.

@@ -44,6 +44,7 @@ type instance struct {
 	reads    string // the agent's repositories of Artifact Registry, separated by commas
 	allowed  string // the agent's egress_allow, separated by commas
 	denied   string // networks that tasks must not reach besides the private ones, separated by commas
+	images   string // the agent's local_images, separated by commas
 	diskGB   string // the size of the disk; empty: the default
 	pool     string // empty for control instances
 	labels   string // of the pool, separated by commas
@@ -111,7 +112,7 @@ func (in *instance) read(ctx context.Context) (err error) {
 		"ecs-results-bucket": &in.results, "ecs-runtime": &in.runtime, "ecs-egress-allow": &in.allowed, "ecs-egress-deny": &in.denied,
 		gce.AttributeRepositories: &in.reads, gce.AttributeDiskGB: &in.diskGB, "ecs-found": &founds,
 		gce.AttributePool: &in.pool, gce.AttributeLabels: &in.labels, gce.AttributeTeam: &in.team,
-		datadisk.Attribute: &disks} {
+		datadisk.Attribute: &disks, "ecs-local-images": &in.images} {
 		if *value, err = gce.Attribute(ctx, name); err != nil {
 			return err
 		}
@@ -189,7 +190,7 @@ func (in *instance) becomeMember(ctx context.Context, daemon enroll.Daemon) erro
 		return err
 	}
 	if create {
-		return enroll.Founder{Dir: enroll.ControlDir, AuditLog: enroll.AuditLog, Say: in.say}.Create(ctx, in.cluster)
+		return enroll.Founder{Dir: enroll.ControlDir, Say: in.say}.Create(ctx, in.cluster)
 	}
 	return in.enter(ctx, daemon)
 }

@@ -54,6 +54,7 @@ func run(version, arch, root, to string) error {
 		"ecs-control": {files: append(common, control...), config: v1.Config{
 			User:       fmt.Sprint(user),
 			Entrypoint: []string{"/usr/bin/ecs-control", "--config", "/etc/ecs/control.yaml", "--await-join"},
+			Env:        []string{"LOGS_DIRECTORY=/var/log/ecs"}, // This turns the audit log on, as systemd does.
 			Volumes:    map[string]struct{}{"/etc/ecs": {}, "/var/lib/ecs/control": {}, "/var/log/ecs": {}},
 			ExposedPorts: map[string]struct{}{"7448/tcp": {}, "7449/tcp": {}, "7946/tcp": {}, "7946/udp": {}, "8080/tcp": {},
 				"8448/tcp": {}},
@@ -129,7 +130,7 @@ func (img image) write(file, tag, arch string) error {
 	}
 	config = config.DeepCopy()
 	config.OS, config.Architecture, config.Config = "linux", arch, img.config
-	config.Config.Env = []string{"PATH=/usr/bin"}
+	config.Config.Env = append([]string{"PATH=/usr/bin"}, img.config.Env...)
 	if built, err = mutate.ConfigFile(built, config); err != nil {
 		return err
 	}

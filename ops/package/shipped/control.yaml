@@ -38,8 +38,7 @@ http_addr: ":8448"
 # With an object store, how much a task may keep of each stream and of its files.
 #max_result: 100GiB
 
-# Who did what, as JSON lines. `ecsctl cluster init` sets this value for a whole new cluster,
-# unless this file has one. "" turns the log off.
+# Who did what, as JSON lines. "" turns the log off.
 #audit_log: /var/log/ecs/audit.log
 
 # `ecsctl cluster init` and `ecsctl join` write these files. An agent on the same machine

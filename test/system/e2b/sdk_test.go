@@ -28,7 +28,7 @@ func TestTheSDKWorksUnchanged(t *testing.T) {
 	c := harness.Own(t, "--agents", "1", "--agent-cpus", "16", "--object-store", "none") // sdk.test.mjs expects that
 	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default")                      // make test-runtimes asks for gvisor
 	// With the default reservation, the tasks of tests that run beside this one would leave its sandboxes hardly any CPU time.
-	// Without e2b_sudo_user, this cluster behaves like one that was upgraded.
+	// templates_test.go covers the default of e2b_sudo_user.
 	configure(t, c, "e2b_sudo_user: false\ne2b_image: "+harness.Busybox+"\ne2b_cpu_reservation: 0.25\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
 
 	setEverywhere(t, c, "allow_public_ports=true")

@@ -10,7 +10,7 @@ import (
 	harness "ecs/test/harness/cluster"
 )
 
-// withSudoUser tests the setting e2b_sudo_user, which a new cluster has by default.
+// withSudoUser tests the setting e2b_sudo_user, which is on by default.
 func withSudoUser(t *testing.T, c *harness.Cluster) {
 	key := harness.DecodeJSON[api.Key](t, []byte(ecsctlSays(t, c, true, "", "keys", "create", "--json", "--capabilities", "none")))
 	setEverywhere(t, c, "e2b_code_image="+beforeSudo(t, c), "e2b_code_memory=128MiB")
