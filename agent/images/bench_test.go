@@ -14,7 +14,7 @@ import (
 func BenchmarkEnsureLocal(b *testing.B) {
 	s := new(store)
 	s.Put("docker.io/library/mine:1", runtime.NodeImage{ID: "sha256:abc"})
-	i := New(Config{Store: s, Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
+	i := New(Config{Store: s, Local: named(b, "allow"), Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()})
 	for b.Loop() {
 		if _, err := i.Ensure(context.Background(), Request{Ref: "mine:1", Owner: "o"}); err != nil {
 			b.Fatal(err)

@@ -36,9 +36,9 @@ type Config struct {
 	// Insecure lists registries ("host" or "host:port") that need neither a valid certificate nor TLS. Registries on
 	// loopback addresses and the engine's insecure-registries are treated the same way without being listed.
 	Insecure []string
-	// DenyLocal makes the agent ignore the images that an operator has built or tagged on the node. If a task names
-	// such an image, the agent looks the name up in the registry instead.
-	DenyLocal bool
+	// Local names the images in the engine that tasks may run. All others that the agent has not fetched count as
+	// absent.
+	Local LocalNames
 	// Platform is the platform that images must have, such as "linux/amd64". The default is Linux on this machine's
 	// architecture.
 	Platform string

@@ -63,7 +63,8 @@ func (e engine) removeLater(t *testing.T, ref string) {
 }
 
 func (e engine) images(change func(*images.Config)) *images.Images {
-	cfg := images.Config{Store: e, Repository: docker.StoredRepository(e.cluster, "n1"),
+	all, _ := images.ParseLocalNames([]string{"allow"})
+	cfg := images.Config{Store: e, Local: all, Repository: docker.StoredRepository(e.cluster, "n1"),
 		Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 	if change != nil {
 		change(&cfg)

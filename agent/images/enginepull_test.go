@@ -91,3 +91,25 @@ func TestTheEnginesOwnPullHasLimits(t *testing.T) {
 		}
 	})
 }
+
+func TestAnImageStaysTheOperatorsIfTheEnginePullsItAgain(t *testing.T) {
+	behindAProxy(t, func(t *testing.T, b *bench, engine *proxiedStore) {
+		b.Images = b.images(t, func(c *Config) { c.Store, c.Local = engine, LocalNames{} })
+		operators := "far.test/operators@" + proxiedDigest
+		b.store.Put(operators, runtime.NodeImage{ID: "sha256:pulled"})
+		pulls := 0
+		engine.onPull = func(context.Context, func(int64, int64)) error {
+			pulls++
+			return nil
+		}
+		for range 2 {
+			b.mustEnsure(t, "o", "far.test/operators:1", alice, proxiedDigest)
+			b.mustEnsure(t, "o", "far.test/agents:1", alice, proxiedDigest)
+		}
+		for b.DiskCache().RemoveUnused(t.Context()) {
+		}
+		if left := b.store.Names(); pulls != 2 || len(left) != 1 || left[0] != operators {
+			t.Errorf("got %d pulls and %v left, want one pull of each image, and the operator's left", pulls, left)
+		}
+	})
+}

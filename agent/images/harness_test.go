@@ -102,7 +102,7 @@ func newBench(t *testing.T, change func(*Config)) *bench {
 // images returns a new Images, as after a restart of the agent.
 func (b *bench) images(t *testing.T, change func(*Config)) *Images {
 	cfg := Config{
-		Store: b.store, Platform: "linux/amd64", Metrics: measure.Discard(),
+		Store: b.store, Platform: "linux/amd64", Metrics: measure.Discard(), Local: named(t, "allow"),
 		Log: slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return b.dial(ctx, network, address)
@@ -114,6 +114,16 @@ func (b *bench) images(t *testing.T, change func(*Config)) *Images {
 	i := New(cfg)
 	t.Cleanup(i.close)
 	return i
+}
+
+// named returns the result of the setting local_images.
+func named(t testing.TB, entries ...string) LocalNames {
+	t.Helper()
+	names, err := ParseLocalNames(entries)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return names
 }
 
 func (b *bench) push(t *testing.T, repo, tag string) (digest string) {

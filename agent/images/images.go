@@ -3,9 +3,10 @@
 //
 // The rules are:
 //
-//   - An image is local if the container engine has it under the requested tag. The operator has built, loaded,
-//     imported, tagged or pulled it. Every task may run it without a request to a registry, unless
-//     Config.DenyLocal is set.
+//   - An image is local if the container engine has it under the requested tag, and Config.Local names it. Every
+//     task may run it without a request to a registry.
+//   - Any other image that the operator has built, loaded or pulled counts as absent, because it may be private or
+//     outdated. The agent neither runs, reports nor removes it.
 //   - For any other image, the agent asks the registry for the image's digest, with the task's own credentials.
 //     The response counts as permission, but only for the same image reference, owner and credentials. It is
 //     reused for a minute (PermissionTTL), or for an hour (OfflinePermissionTTL) if the registry is unreachable.
@@ -151,7 +152,7 @@ func New(cfg Config) *Images {
 	i := &Images{cfg: cfg, damage: damage.Open(checksums, cfg.Log), refusedTasks: newLRU[task.ID, struct{}]()}
 	unpacked := cfg.Direct.Layers()
 	i.catalog = cache.Open(cache.Config{Engine: cfg.Store, Unpacked: unpacked, Damage: i.damage,
-		Repository: cfg.Repository, Dir: cfg.Dir, Log: cfg.Log})
+		Repository: cfg.Repository, Offered: cfg.Local.hasRepository, Dir: cfg.Dir, Log: cfg.Log})
 	i.collector = cache.NewCollector(i.catalog)
 	i.fetcher = fetch.New(fetch.Config{Catalog: i.catalog, Engine: cfg.Store, Unpacked: unpacked, Damage: i.damage,
 		Disk: cfg.Disk, Concurrency: cfg.Concurrency, Log: cfg.Log, Metrics: cfg.Metrics})
@@ -205,7 +206,8 @@ func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 	}
 	image, err := i.remote.ensure(ctx, ref, q)
 	if err != nil {
-		return runtime.Image{}, mentionPin(explain(ctx, ref, err), q.Pin)
+		err = mentionPin(explain(ctx, ref, err), q.Pin)
+		return runtime.Image{}, i.cfg.Local.mention(err, ref, q)
 	}
 	return image, nil
 }
@@ -223,8 +225,8 @@ func (i *Images) Present(ctx context.Context) []string {
 	}
 	names := map[string]bool{}
 	for _, tag := range slices.DeleteFunc(tags, task.IsStoredImage) {
-		names[tag] = true
-		if ref, err := i.cfg.parse(tag); err == nil {
+		if ref, err := i.cfg.parse(tag); err == nil && i.cfg.Local.hasTag(ref.local[0]) {
+			names[tag] = true
 			names[ref.local[0]] = true
 		}
 	}

@@ -33,14 +33,6 @@ func TestALocalImageThatIsGoneIsNoticedAtOnce(t *testing.T) {
 	wantFailure(t, err, task.ImageNotFound)
 }
 
-func TestDenyLocalAsksTheRegistry(t *testing.T) {
-	b := newBench(t, func(c *Config) { c.DenyLocal = true })
-	ref := b.host + "/mine:1"
-	b.store.Put(ref, runtime.NodeImage{ID: "sha256:abc"})
-	_, err := b.ensure(t, "o", ref, nil)
-	wantFailure(t, err, task.ImageNotFound, ref, b.host)
-}
-
 // A private image that the agent has pulled for one owner must stay unavailable to a task without credentials, even if
 // the agent restarts and forgets the pull.
 //

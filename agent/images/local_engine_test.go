@@ -209,6 +209,30 @@ func TestLocalImages(t *testing.T) {
 	}
 }
 
+// The agent downloads its own copy of an image that is not named. The engine takes both for the same image.
+func TestRemovingTheAgentsCopyLeavesTheOperatorsImage(t *testing.T) {
+	e := newEngine(t)
+	reg, host := fakeRegistry(t)
+	digest, err := reg.Push("team/app", "1", unique("the operator's"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	byDigest := host + "/team/app@" + digest
+	said, err := e.client.ImagePull(t.Context(), byDigest, image.PullOptions{})
+	drain(t, said, err)
+	e.removeLater(t, byDigest)
+	i := e.images(func(c *images.Config) { c.Local = images.LocalNames{} })
+	if _, err := ask(t, i, byDigest, nil); err != nil {
+		t.Fatal(err)
+	}
+	if !i.DiskCache().RemoveUnused(t.Context()) {
+		t.Error("the agent has no copy to remove")
+	}
+	if _, err := e.client.ImageInspect(t.Context(), byDigest); err != nil {
+		t.Errorf("the operator's image: %v", err)
+	}
+}
+
 // A registry may name any digest, and an engine that already has the image requests
 // nothing else from the registry.
 func TestTheDigestOfAnImageOpensNothing(t *testing.T) {

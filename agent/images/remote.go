@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -125,7 +124,7 @@ func (r *remoteImages) checkPlatform(ref reference, image runtime.NodeImage) err
 }
 
 // local looks for a local image: one that the engine has under the very tag that the task names, for example after
-// "docker build -t app:1". A reference with a digest never names a local image.
+// "docker build -t app:1", and that the operator has named. A reference with a digest never names a local image.
 //
 // An image that the agent has pulled does not match, because the engine keeps it under an internal tag. Checking for a
 // registry digest could not tell the two kinds apart, because local images can have one too. Docker's containerd image
@@ -133,13 +132,11 @@ func (r *remoteImages) checkPlatform(ref reference, image runtime.NodeImage) err
 //
 // With a pin, only the pinned image counts, and it may have lost the tag.
 func (r *remoteImages) local(ctx context.Context, ref reference, pin task.ImagePin) (_ runtime.Image, found bool, _ error) {
-	// The engine keeps the agent's images under internal tags. A task must not be able to run such an image by naming
-	// that tag. The check ignores the prefix "docker.io/", because the engine ignores it too.
-	internal := task.IsStoredImage(strings.TrimPrefix(ref.local[0], registry.DockerHub+"/"))
-	if r.cfg.DenyLocal || ref.digested || internal {
+	names := r.cfg.Local.namesOf(ref)
+	if len(names) == 0 {
 		return runtime.Image{}, false, nil
 	}
-	for _, name := range ref.local {
+	for _, name := range names {
 		stored, err := r.cfg.Store.Inspect(ctx, name)
 		if err == nil && isPinned(ref, stored, pin) {
 			return localImage(ref, stored), true, nil
@@ -162,6 +159,9 @@ func (r *remoteImages) local(ctx context.Context, ref reference, pin task.ImageP
 // still confirm that the task may use the image, because it may have been pulled with someone else's credentials.
 func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	if !r.catalog.Has(func(repository, _ string) bool { return repository == ref.repository() }) {
+		if !r.cfg.Local.hasRepository(ref.repository()) {
+			return runtime.Image{}, notOnNode(ref, nil)
+		}
 		held, err := r.cfg.Store.HasRepository(ctx, ref.repository())
 		if err != nil {
 			return runtime.Image{}, err

@@ -60,7 +60,7 @@ func withStored(t *testing.T, test func(*storedBench)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		b := &storedBench{t: t, spare: 1 << 50, stop: func() {}}
-		b.cfg = Config{Store: b, Blobs: b, Repository: "ecs.internal/a", CacheBytes: 20 << 30, Dir: dir,
+		b.cfg = Config{Store: b, Blobs: b, Local: named(t, "allow"), Repository: "ecs.internal/a", CacheBytes: 20 << 30, Dir: dir,
 			Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 		b.restart()
 		defer func() { b.stop() }()

@@ -6,19 +6,15 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"slices"
 
 	"ecs/internal/netguard"
 	"ecs/internal/text/textfile"
 )
 
-// checkNetwork reads the settings for the networks of tasks. It must be called after the node's certificate is loaded.
+// checkNetwork reads the settings for the networks of tasks.
 func (o *options) checkNetwork() error {
 	var errPolicy, errServers, errCA error
 	o.reach, errPolicy = netguard.ParsePolicy(o.egressAllow, o.egressDeny, o.hostsPrivate)
-	if o.node != nil && o.node.ClosedByDefault() {
-		o.reach.Closed = true
-	}
 	o.nameServers, errServers = parseNameServers(o.hostsDNS)
 	o.hostsCA, errCA = readAuthorities(o.hostsCAFile)
 	return errors.Join(errPolicy, errServers, errCA)
@@ -40,18 +36,6 @@ func readAuthorities(path string) ([]byte, error) {
 		return nil, fmt.Errorf("--hosts-ca-file: %w", err)
 	}
 	return text, nil
-}
-
-// networkWarnings warns if egress_deny replaces the default and may thereby open the machine's subnets.
-func (o *options) networkWarnings() []string {
-	if o.node == nil || !o.egress || o.reach.Closed || len(o.reach.Deny) == 0 {
-		return nil
-	}
-	if !slices.ContainsFunc(o.reach.ForEgress(nil).OpenPrivate(), func(n netip.Prefix) bool { return n.Addr().IsPrivate() }) {
-		return nil
-	}
-	return []string{"egress_deny is set without egress_allow, so tasks with egress reach every private network that it does not name, " +
-		"even a subnet of this machine; set egress_allow to the private networks that tasks need, or to [none]"}
 }
 
 // parseNameServers reads the setting hosts-dns.

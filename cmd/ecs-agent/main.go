@@ -22,5 +22,5 @@ func program() daemon.Program {
 	o := new(options)
 	return daemon.Program{Name: "ecs-agent", Summary: "agent of ECS: runs tasks on this machine",
 		Define: o.define, Foreign: controlSettings, ClusterFile: o.ClusterFile, Check: o.check, Await: o.await, Run: o.run, Restart: o.restart,
-		Warnings: func() []string { return append(o.Trust.Warnings(o.Name), o.networkWarnings()...) }}
+		Warnings: func() []string { return o.Trust.Warnings(o.Name) }}
 }

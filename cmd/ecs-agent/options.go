@@ -15,6 +15,7 @@ import (
 
 	"ecs/agent"
 	"ecs/agent/health"
+	"ecs/agent/images"
 	"ecs/agent/runtime/cdi"
 	"ecs/agent/runtime/dataset"
 	"ecs/agent/runtime/direct"
@@ -25,6 +26,7 @@ import (
 	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/task"
+	"ecs/ops/package/shipped"
 	"ecs/proto/api"
 )
 
@@ -58,7 +60,8 @@ type given struct {
 	labels                 daemon.List
 	datasetList, cdiDirs   daemon.List
 	team, pool             string
-	localImages, runtime   daemon.Choice
+	localImages            daemon.List
+	runtime                daemon.Choice
 	spoolSize, imageCache  daemon.Bytes
 	warmCount              int
 	warmMemory             daemon.Bytes
@@ -77,13 +80,13 @@ type given struct {
 	nameServers  []netip.AddrPort
 	repositories []gce.Repository
 	datasets     []dataset.Setting
+	localNames   images.LocalNames
 }
 
 func (o *options) define(fs *flag.FlagSet) {
 	o.given = given{} // they may be read again
 	o.reserve = daemon.Reserve{CPUs: 100, Memory: 256 << 20}
-	o.localImages = daemon.Choice{Value: "allow", Allowed: []string{"allow", "deny"}}
-	o.runtime = daemon.Choice{Value: string(direct.ModeDocker), Allowed: []string{string(direct.ModeDocker), string(direct.ModeDirect), string(direct.ModeAuto)}}
+	o.runtime = daemon.Choice{Value: shipped.Runtime, Allowed: []string{string(direct.ModeDocker), string(direct.ModeDirect), string(direct.ModeAuto)}}
 	o.spoolSize = defaultSpoolSize
 	o.warmMemory = agent.DefaultWarmMemory
 	o.Place.Define(fs, "/var/lib/ecs/agent")
@@ -106,21 +109,23 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.runtime, "runtime", "`docker|direct|auto`: what starts containers: the engine; the agent itself with crun or runc, which is several times as fast; or the agent where that works")
 	fs.BoolVar(&o.egress, "egress", true, "offer tasks a network for outgoing connections")
 	fs.StringVar(&o.defaultRegistry, "default-registry", "", "`REGISTRY` for images whose name has none (default docker.io)")
-	fs.Var(&o.egressAllow, "egress-allow", "private IPv4 `NETWORKS` that tasks with egress or an allowlist may reach, or none. All others are closed, and so are this machine's subnets (default: none, but a cluster that is older than this setting closes only --egress-deny to egress)")
-	fs.Var(&o.egressDeny, "egress-deny", "additional IPv4 `NETWORKS` that tasks with egress or an allowlist can't reach. In a cluster that is older than --egress-allow, set that too, or these networks are closed instead of this machine's private subnets")
+	fs.Var(&o.egressAllow, "egress-allow", "private IPv4 `NETWORKS` that tasks with egress or an allowlist may reach, or none. All others are closed, and so are this machine's subnets (default: none)")
+	fs.Var(&o.egressDeny, "egress-deny", "additional IPv4 `NETWORKS` that tasks with egress or an allowlist can't reach")
 	fs.Var(&o.hostsPrivate, "hosts-private", "private IPv4 `NETWORKS` that only tasks with an allowlist may reach, besides those of --egress-allow")
 	fs.Var(&o.hostsDNS, "hosts-dns", "`ADDRESSES` of one or two name servers that resolve the names on the allowlists of tasks, with optional ports (default: those of this machine)")
 	fs.StringVar(&o.hostsCAFile, "hosts-ca-file", "", "`FILE` with private certificate authorities in PEM, which are trusted besides those of this machine for the servers to whose requests a secret is added")
 	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.artifactRegistry, "artifact-registry", "`REPOSITORIES` of Artifact Registry, as LOCATION-docker.pkg.dev/PROJECT/REPOSITORY or gcr.io/PROJECT, that this Compute Engine instance reads with its service account for every task without credentials")
-	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")
+	fs.Var(&o.localImages, "local-images", "`NAMES` of the images in this machine's Docker Engine that every caller may run "+
+		"without a registry, such as app:1 or tools/*. A name without a tag means all tags, and the word allow means "+
+		"all images (default: none)")
 	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the pulled and stored images that no task uses; 0: no limit. They are also removed when the disk runs short, the least recently used first. Images that you brought to the engine are never removed")
 	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest of the owner with the most is removed first. The default is at most a quarter of the disk")
 	fs.DurationVar(&o.spoolAge, "spool-age", task.MaxRunRetention,
 		"`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
 	fs.StringVar(&o.storeCredentials, "object-store-credentials", "", "`FILE` with which this agent creates objects in the store that the control nodes name: an AWS credentials file for s3://, or for gs:// a configuration of workload identity federation or the JSON key of a service account; empty: the usual variables and files, or the instance's identity")
 	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
-	fs.IntVar(&o.warmCount, "warm-count", 0, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")
+	fs.IntVar(&o.warmCount, "warm-count", shipped.WarmCount, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")
 	fs.Var(&o.warmMemory, "warm-memory", "maximum `SIZE` of memory for warm containers, at 12MiB each; they use only memory that no task has reserved")
 	fs.DurationVar(&o.grace, "grace", agent.DefaultGrace, "`DURATION` for which running tasks may continue when the agent is stopped")
 	fs.DurationVar(&o.handOver, "hand-over", agent.DefaultHandOver, "`DURATION` that other agents have to fetch this agent's output when it leaves for good; 0: they don't fetch it")
@@ -170,6 +175,9 @@ func (o *options) check() error {
 	}
 	if o.datasets, err = dataset.ParseSettings(o.datasetList); err != nil {
 		faults = append(faults, fmt.Errorf("--datasets: %w", err))
+	}
+	if o.localNames, err = images.ParseLocalNames(o.localImages); err != nil {
+		faults = append(faults, fmt.Errorf("--local-images %w", err))
 	}
 	for _, dir := range o.cdiFiles() {
 		if !filepath.IsAbs(dir) {

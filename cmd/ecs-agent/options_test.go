@@ -43,6 +43,30 @@ func checkConfig(args ...string) (status int, said string) {
 	return status, out.String()
 }
 
+// The files are those of earlier releases. The first one is from a package that named no runtime.
+func TestAnOldSettingsFileOpensWithTodaysDefaults(t *testing.T) {
+	for _, text := range []string{
+		`gossip_addr: ":7947"`,
+		"runtime: auto\nwarm_count: 8\nlocal_images: deny",
+		"egress_allow:\negress_deny: []\nlocal_images: allow",
+	} {
+		file := filepath.Join(t.TempDir(), "agent.yaml")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		o := new(options)
+		agent := daemon.Program{Name: "ecs-agent", Define: o.define, Check: o.check}
+		status := agent.Main(append(settings(t), "--config", file, "--check-config"), &out, &out, nil)
+		if status != daemon.ExitOK {
+			t.Fatalf("%q: got status %d: %s", text, status, &out)
+		}
+		if o.runtime.Value != "auto" || o.warmCount != 8 || o.reach.String() != "allow=none deny= hosts=" {
+			t.Errorf("%q: got the runtime %s, %d warm containers and %s", text, o.runtime.Value, o.warmCount, o.reach)
+		}
+	}
+}
+
 func TestWholeConfigurationIsValid(t *testing.T) {
 	if status, said := checkConfig(settings(t)...); status != daemon.ExitOK {
 		t.Errorf("got status %d: %s", status, said)

@@ -99,7 +99,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Store: engine, Direct: engine, DropPartial: engine.DropPartial,
 		Repository:      docker.StoredRepository(id.Cluster, id.ID),
 		Blobs:           &blobs.Client{Controls: controlAddrs, Dial: download},
-		DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, DenyLocal: o.localImages.Value == "deny",
+		DefaultRegistry: o.defaultRegistry, Insecure: o.insecure, Local: o.localNames,
 		Dir: o.DataDir, Disk: disks, CacheBytes: int64(o.imageCache), Log: log, Metrics: measured,
 	})
 	files, err := emptyDir(data.Path("files"))

@@ -13,21 +13,18 @@ import (
 // None is the value of the setting egress_allow that allows no network.
 const None = "none"
 
-// Policy holds the settings of an agent that say which IPv4 addresses its tasks may reach.
+// Policy holds the settings of an agent that say which IPv4 addresses its tasks may reach. The zero value denies the
+// machine's subnets and all addresses that are not public.
 type Policy struct {
-	// Closed denies the machine's subnets and all addresses that are not public. Without it, as in clusters of earlier
-	// releases, the network egress is denied only Deny, or the machine's private subnets if Deny is empty.
-	Closed bool
 	// Allow and Deny are the settings egress_allow and egress_deny.
 	Allow, Deny []netip.Prefix
 	// ListsAllow is the setting hosts_private, which applies only to tasks with a list of hosts.
 	ListsAllow []netip.Prefix
 }
 
-// ParsePolicy reads the settings egress_allow, egress_deny and hosts_private. The policy is closed if allow is
-// not nil. An error names the setting that is wrong.
+// ParsePolicy reads the settings egress_allow, egress_deny and hosts_private. An error names the setting that is
+// wrong.
 func ParsePolicy(allow, deny, listsAllow []string) (p Policy, err error) {
-	p.Closed = allow != nil
 	if slices.Equal(allow, []string{None}) {
 		allow = nil
 	}
@@ -84,17 +81,14 @@ func Join(networks []netip.Prefix, separator string) string {
 	return strings.Join(texts, separator)
 }
 
-// String returns the policy as an agent reports it, such as "allow=none deny=192.0.2.1/32 hosts=". The value of allow
-// is empty if the policy is not closed.
+// String returns the policy as an agent reports it, such as "allow=none deny=192.0.2.1/32 hosts=".
 func (p Policy) String() string {
-	allow := Join(p.Allow, ",")
-	if p.Closed {
-		allow = cmp.Or(allow, None)
-	}
+	allow := cmp.Or(Join(p.Allow, ","), None)
 	return "allow=" + allow + " deny=" + Join(p.Deny, ",") + " hosts=" + Join(p.ListsAllow, ",")
 }
 
-// PolicyOf reads the result of Policy.String. ok is false if the text is empty or invalid.
+// PolicyOf reads the result of Policy.String. ok is false if the text is invalid. It is also false if allow is empty,
+// with which an agent up to release 1.5.0 reports that it leaves private networks open.
 func PolicyOf(text string) (p Policy, ok bool) {
 	values := map[string][]string{}
 	for field := range strings.FieldsSeq(text) {
@@ -103,29 +97,21 @@ func PolicyOf(text string) (p Policy, ok bool) {
 		}
 	}
 	p, err := ParsePolicy(values["allow"], values["deny"], values["hosts"])
-	return p, err == nil && text != ""
+	return p, err == nil && values["allow"] != nil
 }
 
 // ForEgress returns the rules for tasks with the network egress, on a machine that is connected to these subnets.
-func (p Policy) ForEgress(subnets []netip.Prefix) Rules { return p.rules(subnets, nil, p.Closed) }
+func (p Policy) ForEgress(subnets []netip.Prefix) Rules { return p.rules(subnets, nil) }
 
 // ForLists returns the rules for tasks with a list of hosts, on a machine that is connected to these subnets.
-func (p Policy) ForLists(subnets []netip.Prefix) Rules { return p.rules(subnets, p.ListsAllow, true) }
+func (p Policy) ForLists(subnets []netip.Prefix) Rules { return p.rules(subnets, p.ListsAllow) }
 
-func (p Policy) rules(subnets, listsAllow []netip.Prefix, onlyPublic bool) Rules {
+func (p Policy) rules(subnets, listsAllow []netip.Prefix) Rules {
+	privateSubnets := slices.DeleteFunc(slices.Clone(subnets), func(n netip.Prefix) bool { return !n.Addr().IsPrivate() })
 	// The smallest network decides. Among equal networks, the one that is added first does.
 	named := Rules{}.with(false, p.Deny).with(true, p.Allow)
-	if p.Closed || len(p.Deny) == 0 {
-		named = named.with(false, slices.DeleteFunc(slices.Clone(subnets), func(n netip.Prefix) bool { return !n.Addr().IsPrivate() }))
-	}
-	named = named.with(true, listsAllow)
-	if p.Closed {
-		named = named.with(false, subnets)
-	}
+	named = named.with(false, privateSubnets).with(true, listsAllow).with(false, subnets)
 	slices.SortStableFunc(named, func(a, b rule) int { return b.network.Bits() - a.network.Bits() })
 	all := append(Rules{}.with(false, cloudaddr.Networks()), named...)
-	if onlyPublic {
-		all = all.with(false, special)
-	}
-	return all
+	return all.with(false, special)
 }

@@ -18,10 +18,10 @@ func TestWhatTheSettingsLetTasksReach(t *testing.T) {
 		{"allow=10.1.0.0/24,11.0.0.6", "10.1.0.6 11.0.0.6", "", "", "10.2.0.1 11.0.0.7"},
 		{"allow=10.0.0.0/8,10.2.0.1 deny=10.2.0.0/16", "10.3.0.1 10.2.0.1", "", "", "10.2.0.2"},
 		{"allow=none hosts=10.2.0.0/16,10.1.0.0/24", "", "", "10.2.0.1", "10.1.0.6"},
-		// These are the settings of earlier releases.
-		{"allow=", "11.0.0.6", "10.2.0.1 100.64.0.1", "", "10.1.0.6"},
-		{"deny=12.0.0.1/32", "", "10.1.0.6", "", "12.0.0.1"},
-		{"deny=10.0.0.0/8 hosts=10.0.0.0/8,10.9.0.0/24", "", "192.168.0.1", "10.9.0.1", "10.2.0.1"},
+		// Without egress_allow, everything private is closed too.
+		{"allow=", "12.0.0.1", "", "", "10.1.0.6 10.2.0.1 100.64.0.1 11.0.0.6"},
+		{"deny=12.0.0.1/32", "", "", "", "12.0.0.1 10.1.0.6"},
+		{"deny=10.0.0.0/8 hosts=10.0.0.0/8,10.9.0.0/24", "", "", "10.9.0.1", "10.2.0.1 192.168.0.1"},
 	} {
 		p, _ := PolicyOf(c.policy)
 		neither := c.neither + " 169.254.169.254 168.63.129.16 fd00::1 ::ffff:10.2.0.1"
@@ -48,7 +48,7 @@ func TestTheFirewallDeniesWhatListsAreRefused(t *testing.T) {
 		return all
 	}
 	for range 300 {
-		p, subnets := Policy{Closed: true, Allow: networks(), Deny: networks()}, networks()
+		p, subnets := Policy{Allow: networks(), Deny: networks()}, networks()
 		denied, lists := p.ForEgress(subnets).Denied(), p.ForLists(subnets)
 		for range 100 {
 			addr := address()

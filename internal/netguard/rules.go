@@ -33,11 +33,6 @@ func (r Rules) Denied() []netip.Prefix {
 	return r.deniedIn(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
 }
 
-// OpenPrivate returns those ranges for private networks (RFC 1918 and RFC 6598) in which some address is permitted.
-func (r Rules) OpenPrivate() []netip.Prefix {
-	return slices.DeleteFunc(slices.Clone(private), func(n netip.Prefix) bool { return slices.Contains(r.deniedIn(n), n) })
-}
-
 // deniedIn halves a network until the same rule decides about all addresses of each part.
 func (r Rules) deniedIn(whole netip.Prefix) []netip.Prefix {
 	if !slices.ContainsFunc(r, func(one rule) bool { return isPartOf(one.network, whole) }) {

@@ -28,7 +28,8 @@ const (
 	// clockSkew is how far the clock of a verifying node may be behind.
 	clockSkew = 10 * time.Minute
 
-	// closedByDefault is in the subject of a new authority; see Node.ClosedByDefault.
+	// closedByDefault is in the subject of a new authority. Without it, an agent of release 1.4.0 or 1.5.0 that joins
+	// the cluster would leave private networks open to tasks.
 	closedByDefault = "closed by default"
 
 	certBlock = "CERTIFICATE"

@@ -21,7 +21,6 @@ type Node struct {
 	cert     atomic.Pointer[tls.Certificate]
 	roots    *x509.CertPool
 	guard    guard
-	closed   bool // see ClosedByDefault
 }
 
 // LoadNode reads the PEM files of the cluster's authority and of a node's certificate and
@@ -62,7 +61,7 @@ func NewNode(caPEM, certPEM, keyPEM []byte) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pair the certificate with its key: %w", err)
 	}
-	n := &Node{caPEM: caPEM, keyPEM: keyPEM, roots: x509.NewCertPool(), closed: slices.Contains(ca.Subject.OrganizationalUnit, closedByDefault)}
+	n := &Node{caPEM: caPEM, keyPEM: keyPEM, roots: x509.NewCertPool()}
 	n.cert.Store(&cert)
 	n.roots.AddCert(ca)
 	if n.identity, err = identityIn(cert.Leaf); err != nil {
@@ -98,12 +97,6 @@ func IdentityInFile(certFile string) (Identity, error) {
 
 // Identity returns this node's identity.
 func (n *Node) Identity() Identity { return n.identity }
-
-// ClosedByDefault reports whether the cluster was created by a release that keeps tasks out of private networks
-// by default. The authority's certificate records that, because every node has it before its first task,
-// however the node was installed, and because neither an upgrade nor a restore changes it. That release is 1.4.0, so
-// its other new defaults depend on this too.
-func (n *Node) ClosedByDefault() bool { return n.closed }
 
 // Expires returns when this node's certificate expires.
 func (n *Node) Expires() time.Time { return n.cert.Load().Leaf.NotAfter }

@@ -41,8 +41,7 @@ type Options struct {
 	AgentMemory api.Size
 	// WarmCount is the maximum number of warm containers of each agent. Default: none.
 	WarmCount int
-	// Runtime is how the agents start containers: docker, direct or auto. Default: docker, which agents
-	// of all releases have.
+	// Runtime is how the agents start containers: docker, direct or auto. Default: that of the agents.
 	Runtime string
 	// DefaultRegistry and InsecureRegistries are passed to the agents.
 	DefaultRegistry    string

@@ -39,7 +39,7 @@ func settingsOf(t *testing.T, dir, node string) (settings map[string]any) {
 
 func TestSettingsReachTheirDaemonsAlsoLaterOnes(t *testing.T) {
 	o := options(t)
-	o.Controls, o.Agents, o.Runtime = 1, 2, shipped.Runtime()
+	o.Controls, o.Agents, o.Runtime = 1, 2, shipped.Runtime
 	o.Settings = parseAll(t, "a2.labels=disk=ssd", "agent.labels=[a=1, b=2]", "agent.hosts-dns=[::1]:53", "agent.data_dir=elsewhere",
 		"control.key_rate=1", "control.key_rate=200", "control.api_domain=a: #b\nname: c")
 	mustUp(t, o)

@@ -1,12 +1,15 @@
 package devcluster
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 
+	"ecs/internal/atomicfile"
+	"ecs/internal/lazy"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/package/shipped"
 	"ecs/proto/api"
@@ -20,6 +23,10 @@ const agentGrace = "1s"
 // time in their shared engine. With many more, each start takes longer and Engine 20.10
 // may hang.
 const engineStarts = 6
+
+// The agents run all images of their engine, because these belong to the cluster's only user. Agents of all releases
+// know this value.
+const localImages, allLocalImages = "local_images", "allow"
 
 // writeSettings writes the YAML files with the settings of the node's daemon and its
 // fence. They are those of the packages, except where nodes that share a machine need others.
@@ -73,7 +80,7 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		settings["cpus"] = c.Agents.CPUs.String()
 		settings["memory"] = c.Agents.Memory.String()
 		settings["warm_count"] = c.Agents.WarmCount
-		if c.Agents.WarmCount > shipped.WarmCount() {
+		if c.Agents.WarmCount > shipped.WarmCount {
 			settings["warm_memory"] = (api.Size(c.Agents.WarmCount) * warmMemory).String()
 		}
 		settings["docker_host"] = c.DockerHost
@@ -86,6 +93,7 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		if n.Name != firstAgent && hasCDIFiles() {
 			settings["cdi_dirs"] = "none"
 		}
+		settings[localImages] = allLocalImages
 		settings["grace"] = agentGrace
 		settings["starts"] = max(1, c.Agents.Starts)
 		settings["fence_socket"] = "" // none
@@ -104,6 +112,31 @@ func (c *cluster) writeSettings(n node, expect int) error {
 	maps.Copy(settings, c.Settings.of(n.Role, n.Name))
 	return writeYAML(c.path(n.Name, configFile), settings)
 }
+
+// addLocalImages adds the setting local_images to the agents' files that lack it, as those of release 1.5.0 do. It
+// appends a line, because the user may have edited the files.
+func (c *cluster) addLocalImages() error {
+	for _, n := range c.Nodes {
+		if n.Role != roleAgent {
+			continue
+		}
+		path := c.path(n.Name, configFile)
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if localImagesLine().Match(text) {
+			continue
+		}
+		text = fmt.Appendf(text, "\n%s: %s\n", localImages, allLocalImages)
+		if err := atomicfile.Write(path, text, 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var localImagesLine = lazy.Regexp(`(?m)^local[-_]images *:`)
 
 // unlimited returns the settings of the rate limits to disable.
 func (c *cluster) unlimited() []string {

@@ -50,6 +50,9 @@ func upAgain(ctx context.Context, o Options) (*Status, error) {
 	if err := c.replaceUsedPorts(o, running); err != nil {
 		return nil, err
 	}
+	if err := c.addLocalImages(); err != nil {
+		return nil, err
+	}
 	o.warnOfVariables()
 	o.say("Starting the stopped processes of the cluster in %s again, with their data.", c.dir)
 	err = c.start(ctx, o, stopped)

@@ -61,7 +61,7 @@ func (m *Manager) provide(ctx context.Context, p *Packages, all []*Instance, fir
 	if address, err = m.Address(ctx); err != nil {
 		return "", nil, err
 	}
-	if next, err = newRelease(m.d, p, all, address, first); err != nil {
+	if next, err = newRelease(m.d, p, address, first); err != nil {
 		return "", nil, err
 	}
 	return address, next, m.prepare(ctx, next, dryRun)

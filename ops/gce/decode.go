@@ -36,7 +36,7 @@ func (d *Deployment) keys() map[string]any {
 		"machine_type": &d.MachineType, "image": &d.Image, "spot": &d.Spot, "external_addresses": &d.externalAddresses,
 		"subnetwork": &d.Subnetwork, "internal": &d.Access.Internal, "allow_from": &d.Access.AllowFrom,
 		"disk_size_gb": (*gigabytes)(&d.DiskGB), "runtime": &d.Runtime, "artifact_registry": &d.ArtifactRegistry,
-		"egress_allow": &d.EgressAllow, "egress_deny": &d.EgressDeny,
+		"egress_allow": &d.EgressAllow, "egress_deny": &d.EgressDeny, "local_images": &d.LocalImages,
 		"api_domain": &p.APIDomain, "api_cert": &p.APICert, "api_key": &p.APIKey,
 		"docs_domain": &p.DocsDomain, "docs_cert": &p.DocsCert, "docs_key": &p.DocsKey,
 		"port_domain": &p.PortDomain, "port_cert": &p.PortCert, "port_key": &p.PortKey,

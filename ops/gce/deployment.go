@@ -29,7 +29,7 @@ type Deployment struct {
 	DiskGB       int    // the size of each machine's disk, which also has the images of tasks
 	Image        string // of the machines' disks: an image or an image family
 	Spot         bool   // machines without a control node are Spot machines
-	Runtime      string // the agents' setting; empty: see runtimeFor
+	Runtime      string // the agents' setting; empty: auto
 	Subnetwork   string // an existing subnet; empty: ECS creates a network
 	subnet       subnet
 	Access       Access
@@ -41,7 +41,9 @@ type Deployment struct {
 	repositories     []gce.Repository // the same, parsed
 	// EgressAllow and EgressDeny are the agents' settings: private networks that tasks may reach, and others that they may not.
 	EgressAllow, EgressDeny []string
-	Setup                   Setup
+	// LocalImages is the agents' setting, for images that the machines' disk image or their setup brings along.
+	LocalImages []string
+	Setup       Setup
 
 	listed pools // as the file has them; nil if it lacks the key
 	pools  pools // all, with what they inherit and what Google knows; preflight.checkDeployment sets it

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
-
-	"google.golang.org/api/compute/v1"
 )
 
 const least = `"project": "demo-project", "region": "europe-west1"`
@@ -56,26 +54,6 @@ func TestFaultsOfADescriptionNameLineAndCause(t *testing.T) {
 	} {
 		if _, err := Parse([]byte(text), "deployment.json"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
-		}
-	}
-}
-
-func TestAClusterKeepsItsRuntimeUnlessTheDescriptionNamesOne(t *testing.T) {
-	earlier, auto, docker := instanceOf(&compute.Instance{}), instanceOf(&compute.Instance{Metadata: metadata(map[string]string{attributeRuntime: "auto"})}), &Instance{runtime: "docker"}
-	for what, c := range map[string]struct {
-		named string
-		all   []*Instance
-		want  string
-	}{
-		"a new cluster":                 {"", nil, "auto"},
-		"a new cluster with docker":     {"docker", nil, "docker"},
-		"a cluster with auto":           {"", []*Instance{auto, auto}, "auto"},
-		"one of an earlier release":     {"", []*Instance{earlier}, "docker"},
-		"one that was upgraded before":  {"", []*Instance{docker}, "docker"},
-		"one whose operator wants auto": {"auto", []*Instance{earlier, auto}, "auto"},
-	} {
-		if got := (&Deployment{Runtime: c.named}).runtimeFor(c.all); got != c.want {
-			t.Errorf("%s: got %s, want %s", what, got, c.want)
 		}
 	}
 }

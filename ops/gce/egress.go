@@ -9,11 +9,8 @@ import (
 
 // checkEgress refuses what the agents would refuse, and networks that overlap the cluster's subnet, where a new
 // machine may get any free address. The agents cannot keep that subnet closed themselves, because their /32
-// addresses do not show it. An empty list becomes the word none, because empty metadata counts as not set.
+// addresses do not show it.
 func (d *Deployment) checkEgress() error {
-	if d.EgressAllow != nil && len(d.EgressAllow) == 0 {
-		d.EgressAllow = []string{netguard.None}
-	}
 	policy, err := netguard.ParsePolicy(d.EgressAllow, d.EgressDeny, nil)
 	subnet := d.subnet.prefix
 	for _, n := range policy.Allow {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestWhatADeploymentMayAllowToTasks(t *testing.T) {
-	for value, want := range map[string]string{`null`: "", `[]`: "none", `["10.240.0.77", "10.241.0.0/16"]`: "10.240.0.77,10.241.0.0/16",
+	for value, want := range map[string]string{`null`: "", `[]`: "", `["10.240.0.77", "10.241.0.0/16"]`: "10.240.0.77,10.241.0.0/16",
 		`["10.240.0.0/20"]`: "refused", `["10.240.0.0/24"]`: "refused"} {
 		got := "refused"
 		d, err := Parse([]byte(`{`+least+`, "egress_allow": `+value+`}`), "deployment.json")

@@ -30,7 +30,6 @@ type Instance struct {
 	Leaving        bool // the Scaler chose it to be deleted
 	surplus        bool // it is leaving only because it was not needed, so it can be taken back
 	hardware       hardware
-	runtime        string // of its agent; empty if an earlier release has made it
 	id             uint64
 	gvisor, script bool // the parts of its Setup
 }
@@ -109,8 +108,6 @@ func instanceOf(i *compute.Instance) *Instance {
 		switch {
 		case item.Key == attributeFound:
 			one.Founder = true
-		case item.Key == attributeRuntime && item.Value != nil:
-			one.runtime = *item.Value
 		case item.Key == attributeGVisor && item.Value != nil:
 			one.gvisor = *item.Value == "true"
 		case item.Key == attributeScript && item.Value != nil:

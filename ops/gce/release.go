@@ -27,22 +27,13 @@ type release struct {
 // The values of Deployment.Runtime.
 const runtimeAuto, runtimeDocker = "auto", "docker"
 
-// runtimeFor returns the runtime for new machines of a cluster with these instances. Unless the deployment
-// names one, a new cluster gets auto, and an upgrade does not change how a cluster runs its tasks.
-func (d *Deployment) runtimeFor(all []*Instance) string {
-	if slices.ContainsFunc(all, func(i *Instance) bool { return i.runtime != runtimeAuto }) {
-		return cmp.Or(d.Runtime, runtimeDocker)
-	}
-	return cmp.Or(d.Runtime, runtimeAuto)
-}
-
-// newRelease describes the machines of a cluster with these instances, this public address and this first admin key.
-func newRelease(d *Deployment, p *Packages, all []*Instance, address string, first clusterfiles.Credentials) (r *release, err error) {
+// newRelease describes the machines of a cluster with this public address and this first admin key.
+func newRelease(d *Deployment, p *Packages, address string, first clusterfiles.Credentials) (r *release, err error) {
 	r = &release{packages: p, agents: map[string]*compute.InstanceTemplate{}}
 	if r.files, err = d.PublicFiles(address); err != nil {
 		return nil, err
 	}
-	packages, runtime := d.packagesBucket()+"/"+p.folder, d.runtimeFor(all)
+	packages, runtime := d.packagesBucket()+"/"+p.folder, cmp.Or(d.Runtime, runtimeAuto)
 	r.control, err = d.template(machine{role: roleControl, pool: d.pools.named(api.DefaultPool), packages: packages, runtime: runtime,
 		firstKey: firstKeyAttribute(first), settings: hashOf(r.files)})
 	if err != nil {

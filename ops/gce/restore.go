@@ -105,9 +105,6 @@ func (r *Restoration) Run(ctx context.Context, within time.Duration, dryRun bool
 			return "", err
 		}
 	}
-	if err := r.keepRuntime(ctx); err != nil {
-		return "", err
-	}
 	first, err := m.d.Local().FirstKey()
 	if err != nil {
 		return "", err
@@ -137,21 +134,6 @@ func (r *Restoration) replaceState() error {
 	err := r.Saved.Archive(&restored)
 	i := slices.IndexFunc(r.files, func(f backupfile.File) bool { return f.Name == backupfile.State })
 	r.files[i].Data = restored.Bytes()
-	return err
-}
-
-// keepRuntime lets the agents' template say how the cluster ran its tasks, because no machine may be left to tell.
-func (r *Restoration) keepRuntime(ctx context.Context) error {
-	scale, err := r.m.Scale(ctx)
-	if err != nil || scale == nil {
-		return err
-	}
-	templates, err := r.m.blueprint.templates(ctx)
-	for _, t := range templates {
-		if t.Name == scale.Template {
-			r.m.d.Runtime = r.m.d.runtimeFor([]*Instance{instanceOf(&compute.Instance{Metadata: t.Properties.Metadata})})
-		}
-	}
 	return err
 }
 

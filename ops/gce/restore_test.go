@@ -51,9 +51,8 @@ func (c *cloud) must(err error) {
 
 func newLostCluster(t *testing.T) *lostCluster {
 	t.Helper()
-	c, d := roomyCloud(t), deployment(t, `, "number_of_nodes": 4, "runtime": "docker"`)
+	c, d := roomyCloud(t), deployment(t, `, "number_of_nodes": 4`)
 	c.create(d)
-	d.Runtime = "" // as with a cluster of an earlier release
 	return loseCluster(c, d)
 }
 
@@ -218,7 +217,7 @@ func TestTheOperatorHasAnAdminKeyAfterARestore(t *testing.T) {
 		c.lose(roleControl)
 		c.lose(roleAgent)
 		got := c.boot(nil)
-		r, err := c.restore(t.Context(), step.id, time.Minute, false)
+		_, err := c.restore(t.Context(), step.id, time.Minute, false)
 		c.must(err)
 		saved, err := backup.Parse(got())
 		c.must(err)
@@ -226,9 +225,6 @@ func TestTheOperatorHasAnAdminKeyAfterARestore(t *testing.T) {
 		c.must(err)
 		if k := saved.State.Key(own.Key); k == nil || !k.Counts() || k.Hash != auth.HashSecret(own.Secret) || saved.State.KeyCount() != step.keys {
 			t.Errorf("%s key: got %+v among %d keys", step.what, k, saved.State.KeyCount())
-		}
-		if r.existing[0].runtime != runtimeDocker {
-			t.Errorf("the restore has changed the runtime to %s", r.existing[0].runtime)
 		}
 	}
 }

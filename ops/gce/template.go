@@ -69,6 +69,9 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	if denied := d.egressDeny(); len(denied) > 0 {
 		attributes["ecs-egress-deny"] = strings.Join(denied, ",")
 	}
+	if len(d.LocalImages) > 0 {
+		attributes["ecs-local-images"] = strings.Join(d.LocalImages, ",")
+	}
 	attributes[attributeDocker] = d.dockerSettings()
 	if d.subnet.given {
 		attributes[attributeSubnet] = d.subnet.path()

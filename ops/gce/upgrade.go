@@ -102,7 +102,7 @@ func (m *Manager) checkUpgrade(ctx context.Context, p *Packages) (*release, erro
 	first, err := m.d.Local().FirstKey()
 	pf.add(err)
 	current := func(*Instance) bool { return false }
-	next, err := newRelease(m.d, p, all, address, first)
+	next, err := newRelease(m.d, p, address, first)
 	if pf.add(err); err == nil {
 		current = next.made
 	}

@@ -77,6 +77,7 @@ func (n *node) write() error {
 		delete(more, "attempts")
 		more["cpus"], more["memory"], more["egress"], more["grace"], more["starts"] = "0.75", "1GiB", !n.c.docker, "1s", 2
 		installed, more["egress_allow"] = shipped.Agent(), []string{outsideAddr}
+		more["local_images"] = "allow"
 		if n.c.direct {
 			more["runtime"] = "direct"
 		} else if n.c.docker {

@@ -33,7 +33,7 @@ func TestTheClusterIsLikeAnInstallation(t *testing.T) {
 	var agent map[string]any
 	text, err := os.ReadFile(filepath.Join(c.Dir, "a1", "config.yaml"))
 	if err = cmp.Or(err, yaml.Unmarshal(text, &agent)); err != nil || agent["runtime"] != harness.Runtime() ||
-		harness.Runtime() != "docker" && agent["warm_count"] != shipped.WarmCount() {
+		agent["warm_count"] != shipped.WarmCount {
 		t.Errorf("got %v, %v, want the runtime and the warm containers of the package", agent, err)
 	}
 }

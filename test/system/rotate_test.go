@@ -42,7 +42,7 @@ func (n *newAgent) start() {
 	n.proc = exec.Command(filepath.Join(harness.Binaries, "ecs-agent"), "--await-join", "--name", "fresh", "--zone", "z", "--data-dir", n.in("data"),
 		"--ca", n.in("etc/ca.crt"), "--cert", n.in("etc/node.crt"), "--key", n.in("etc/node.key"), "--gossip-key", n.in("etc/gossip.key"),
 		"--gossip-addr", "127.0.0.1:0", "--output-addr", "127.0.0.1:0", "--health-addr", "", "--fence-socket", "", "--egress=false",
-		"--cpus", "0.5", "--memory", "512MiB", "--grace", "1s")
+		"--cpus", "0.5", "--memory", "512MiB", "--grace", "1s", "--local-images", harness.Busybox)
 	n.proc.Stdout, n.proc.Stderr = &n.log, &n.log
 	if err := n.proc.Start(); err != nil {
 		n.t.Fatal(err)

@@ -28,6 +28,8 @@ type Config struct {
 	Damage   *damage.Detector
 	// Repository is the repository in which this agent tags the images that it loads into the engine.
 	Repository string
+	// Offered reports whether tasks may use the images that the operator has pulled from a repository.
+	Offered func(repository string) bool
 	// Dir is the directory in which the Catalog saves its list of the engine's images. If Dir is "", the list is not
 	// saved.
 	Dir string
@@ -104,7 +106,7 @@ func (c *Catalog) Find(ctx context.Context, q Query) (runtime.NodeImage, error) 
 		}
 		c.engine.forget(tag)
 	}
-	if q.Repository() == "" {
+	if q.Repository() == "" || !c.engine.wasPulled(q.Name) && !c.cfg.Offered(q.Repository()) {
 		return runtime.NodeImage{}, runtime.ErrNoImage
 	}
 	// Look for an image that the engine has pulled itself. q.Name has the form repository@digest, and the engine knows

@@ -43,6 +43,9 @@ type entry struct {
 	Gone     time.Time `json:"gone,omitzero"`
 	Complete bool      `json:"complete"`
 	Foreign  bool      `json:"foreign,omitempty"`
+	// Requested is set if the agent has had the engine pull this Foreign image too. Tasks may then use it like any
+	// image that the agent has pulled, but it stays the operator's.
+	Requested bool `json:"requested,omitempty"`
 	// Contents has one digest for each layer of a stored image. The digest identifies the files in that layer. The
 	// leader uses these digests to find the nodes that already have the layers for a task.
 	Contents []string `json:"contents,omitempty"`
@@ -55,6 +58,17 @@ type entry struct {
 	Borrowed []string `json:"borrowed,omitempty"`
 	// fetching counts the loads and pulls of the image that are in progress.
 	fetching int
+}
+
+// onlyOperators reports whether the image is in the engine only because the operator has put it there.
+func (image *entry) onlyOperators() bool { return image.Foreign && !image.Requested }
+
+// wasPulled reports whether the agent has had the engine pull an image. name has the form repository@digest.
+func (e *engineImages) wasPulled(name string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	image := e.entries[name]
+	return image != nil && !image.onlyOperators()
 }
 
 // tag returns the Docker tag that the agent gives an image when it loads the image into Docker. The parameter name is

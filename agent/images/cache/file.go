@@ -28,6 +28,10 @@ func openEngineImages(cfg Config) *engineImages {
 	}
 	e.file = listfile.New(filepath.Join(cfg.Dir, listName), cfg.Log)
 	for handle, image := range listfile.Read[string, entry](e.file, "images will be fetched again") {
+		repository, _, _ := splitName(image.Name)
+		if image.onlyOperators() && !cfg.Offered(repository) {
+			continue // An earlier process of the agent had other settings.
+		}
 		e.entries[handle] = &image
 	}
 	e.migrate(cfg)

@@ -212,25 +212,38 @@ func (l *Load) End(loaded *runtime.NodeImage) {
 }
 
 // BeginPull adds an image to the catalog before the engine pulls that image itself. Call the returned function when the
-// pull has ended.
+// pull has ended, and say whether it has succeeded.
 //
 // BeginPull also writes the catalog to disk, because the engine may complete the pull after the agent has exited. If
 // the image were missing from the catalog, the restarted agent would never remove it.
-func (c *Catalog) BeginPull(q Query) (end func()) {
+func (c *Catalog) BeginPull(ctx context.Context, q Query) (end func(pulled bool), _ error) {
+	// The operator may have pulled the same image. The Collector must not remove it then.
+	_, err := c.cfg.Engine.Inspect(ctx, q.Name)
+	exists := !errors.Is(err, runtime.ErrNoImage)
+	if exists && err != nil {
+		return nil, err
+	}
 	e := c.engine
 	e.mu.Lock()
 	image := e.entries[q.Name]
 	if image == nil || image.fetching == 0 {
-		image = &entry{Name: q.Name, Owner: q.Owner, Used: time.Now()}
+		foreign := exists && (image == nil || image.Foreign)
+		image = &entry{Name: q.Name, Owner: q.Owner, Used: time.Now(), Foreign: foreign}
 		e.entries[q.Name] = image
 	}
 	image.fetching++
 	e.mu.Unlock()
 	e.file.WriteSoon(&e.mu, e.entries)
-	return func() {
+	return func(pulled bool) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		image.fetching--
 		image.Used = time.Now()
-	}
+		if image.Foreign && pulled {
+			image.Requested = true
+		}
+		if image.onlyOperators() && image.fetching == 0 {
+			delete(e.entries, q.Name)
+		}
+	}, nil
 }

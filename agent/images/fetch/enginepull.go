@@ -53,7 +53,10 @@ func (e *enginePuller) fetch(ctx context.Context, o Order, job *Job, p EnginePul
 		return image, 0, err
 	}
 	defer end()
-	defer e.cfg.Catalog.BeginPull(o.Query)()
+	endPull, err := e.cfg.Catalog.BeginPull(ctx, o.Query)
+	if err != nil {
+		return image, 0, err
+	}
 
 	began := time.Now()
 	var done, total atomic.Int64
@@ -66,6 +69,7 @@ func (e *enginePuller) fetch(ctx context.Context, o Order, job *Job, p EnginePul
 			expect(2*size, min(arrived, size))
 		})
 	})
+	endPull(err == nil)
 	if err != nil {
 		return image, 0, err
 	}

@@ -35,8 +35,10 @@ const (
 	denied  = "203.0.113.64/26"
 )
 
+// denying returns a policy that opens the networks of the tests' world, except for one network.
 func denying(network string) netguard.Policy {
-	return netguard.Policy{Deny: []netip.Prefix{netip.MustParsePrefix(network)}}
+	allowed := []netip.Prefix{netip.MustParsePrefix(outside + "/32"), netip.MustParsePrefix("203.0.113.0/24")}
+	return netguard.Policy{Allow: allowed, Deny: []netip.Prefix{netip.MustParsePrefix(network)}}
 }
 
 // wantNoRights is the rest of a network test without the right to change the firewall:
@@ -48,13 +50,19 @@ func wantNoRights(t *testing.T, r *direct.Runtime) {
 	}
 }
 
-func rules(t *testing.T, cluster string) int {
+// rules counts the firewall rules of a cluster that contain a text.
+func rules(t *testing.T, cluster, text string) (count int) {
 	t.Helper()
 	out, err := exec.Command("iptables-save").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Count(string(out), "ecs.cluster="+cluster+" ") + strings.Count(string(out), "ecs.cluster="+cluster+"\"")
+	for line := range strings.Lines(strings.ReplaceAll(string(out), `"`, "")) {
+		if strings.Contains(line, "ecs.cluster="+cluster+" ") && strings.Contains(line, text) {
+			count++
+		}
+	}
+	return count
 }
 
 func networks(t *testing.T, c *client.Client, cluster string) int {
@@ -99,8 +107,8 @@ func TestAgentsMakeOneNetworkBetweenThem(t *testing.T) {
 	if n := networks(t, c, cluster); n != 1 {
 		t.Errorf("networks: got %d, want 1", n)
 	}
-	if n := rules(t, cluster); n != 4 {
-		t.Errorf("rules: got %d, want 4: the host, the metadata server, Azure's host service and what is denied", n)
+	if n := rules(t, cluster, denied); n != 1 {
+		t.Errorf("rules for what is denied: got %d, want 1", n)
 	}
 	// Closing an agent does not affect the others.
 	o := requestOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "id"}, Network: task.NetworkEgress})
@@ -129,7 +137,7 @@ func TestAgentsMakeOneNetworkBetweenThem(t *testing.T) {
 	if _, err := direct.Cleanup(t.Context(), c, cluster); err != nil {
 		t.Error(err)
 	}
-	if n := networks(t, c, cluster) + rules(t, cluster); n != 0 {
+	if n := networks(t, c, cluster) + rules(t, cluster, ""); n != 0 {
 		t.Errorf("left: got %d networks and rules, want none", n)
 	}
 }
@@ -147,18 +155,17 @@ func TestARuleStaysOnlyWhileARunningAgentWantsIt(t *testing.T) {
 		if e, err := r.Probe(t.Context()); err != nil || !e.Egress {
 			t.Fatalf("probe: got %+v, %v; want egress", e, err)
 		}
-		const always = 3 // the host, the metadata server and Azure's host service
-		if got := rules(t, cluster) - always; got != want {
+		if got := rules(t, cluster, "-d 203.0.113."); got != want {
 			t.Errorf("after the start of %s: got %d denied networks, want %d", node, got, want)
 		}
 		return r
 	}
 	first := start("n1", denied, 1)
-	start("n2", "192.0.2.1/32", 2)
+	start("n2", "203.0.113.1/32", 2)
 	if err := first.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	start("n1", "192.0.2.1/32", 1)
+	start("n1", "203.0.113.1/32", 1)
 }
 
 func TestNetworkThatWasRemovedIsMadeAgain(t *testing.T) {
@@ -253,7 +260,7 @@ func TestCleanupTakesOneClusterOnly(t *testing.T) {
 	}
 	want := 2
 	if root {
-		want = 7 // and a network with four rules, or five with IPv6
+		want += 1 + rules(t, mine, "") // There is a network with its rules, and maybe one more rule for IPv6.
 	}
 	removed, err := direct.Cleanup(t.Context(), c, mine)
 	if err != nil || removed < want || removed > want+1 {

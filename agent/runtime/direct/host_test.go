@@ -21,7 +21,6 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
-	"ecs/internal/netguard"
 	"ecs/internal/task"
 	"ecs/test/images"
 )
@@ -52,14 +51,9 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
-	// Both values of Policy.Closed need testing. If it is true, tasks can reach only public addresses. Clusters of
-	// earlier releases have it set to false. This function already runs twice, once with containers that Docker starts
-	// and once with containers that the agent starts directly. So each run tests one value. Closed is otherwise
-	// unrelated to how containers are started.
-	reach := netguard.Policy{Closed: mode == direct.ModeDirect}
 	// fresh returns a new runtime, which has not yet cached any checks of the network.
 	fresh := func() *direct.Runtime {
-		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Mode: mode, Egress: true, Reach: reach, StateDir: stateDir(t)})
+		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Mode: mode, Egress: true, StateDir: stateDir(t)})
 	}
 	offered := func(r *direct.Runtime) runtime.Engine {
 		t.Helper()

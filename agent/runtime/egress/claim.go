@@ -27,7 +27,7 @@ type claim struct {
 
 func newClaim(cluster string, p netguard.Policy) *claim {
 	prefix := "@ecs-policy-" + networkName(cluster) + "-"
-	sum := sha256.Sum256(fmt.Append(nil, p.Closed, p.Allow, p.Deny))
+	sum := sha256.Sum256(fmt.Append(nil, p.Allow, p.Deny))
 	return &claim{ofCluster: prefix, ofPolicy: fmt.Sprintf("%s%x-", prefix, sum[:8])}
 }
 

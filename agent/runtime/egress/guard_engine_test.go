@@ -54,7 +54,7 @@ func TestGuardKeepsListsAwayFromTheMachineAndItsNetworks(t *testing.T) {
 		}
 		balanced := &netlink.Route{Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: unix.RT_SCOPE_HOST, LinkIndex: 1, Dst: netlink.NewIPNet(net.IP{13, 0, 0, 1})}
 		err = errors.Join(err, netlink.RouteAdd(balanced))
-		check(nil, "", "11.0.0.6", "10.1.0.6 10.2.0.1 100.64.0.1")
+		check(nil, "", "12.0.0.1", "11.0.0.6 10.1.0.6 10.2.0.1 100.64.0.1")
 		check(nil, "0.0.0.0/0", "10.2.0.1", "10.1.0.6")
 		check(nil, "10.1.0.4/30 172.20.3.4/32 169.254.169.254/32 127.0.0.1/32", "10.1.0.6", "10.1.0.8")
 		check([]string{"10.0.0.0/8", "11.0.0.0/8"}, "10.0.0.0/8 10.9.0.0/24", "10.9.0.1 12.0.0.1", "10.2.0.1 11.0.0.6")

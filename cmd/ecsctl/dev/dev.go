@@ -38,7 +38,8 @@ func devUp(e *cli.Env) *cobra.Command {
 	var zones, cpus, memory, maxResult string
 	var settings []string
 	c := &cobra.Command{Use: "up", Short: "Start a cluster and wait until every node is ready", Args: cli.NoArgs,
-		Long: "The nodes have the settings of a new installation, but no rate limits, and they share this machine.\n" +
+		Long: "The nodes have the settings of an installation, but no rate limits, and they share this machine.\n" +
+			"Tasks can run every image that this machine's Docker Engine has.\n" +
 			"With --tls they serve HTTPS and HTTP/2, as an installation does.\n\n" +
 			"If --dir has a cluster already, as after a reboot, its stopped processes start again with their data\n" +
 			"and settings. Only --http-port can change then.\n\n" +
@@ -57,8 +58,8 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.StringArrayVar(&settings, "set", nil, "`TARGET.NAME=VALUE` is a setting for daemons; TARGET is control, agent, fence, or one node such as a1")
 	flags.StringVar(&cpus, "agent-cpus", "", "`N` CPUs of each agent (default: the machine's, divided among the agents, at least 1)")
 	flags.StringVar(&memory, "agent-memory", "", "memory `SIZE` of each agent (default: three quarters of the machine's, divided among the agents)")
-	flags.StringVar(&o.Runtime, "runtime", shipped.Runtime(), "`RUNTIME` of the agents: docker, direct, or auto, which is direct where that works")
-	flags.IntVar(&o.WarmCount, "warm-count", shipped.WarmCount(), "at most `N` warm containers on each agent; 0: none")
+	flags.StringVar(&o.Runtime, "runtime", shipped.Runtime, "`RUNTIME` of the agents: docker, direct, or auto, which is direct where that works")
+	flags.IntVar(&o.WarmCount, "warm-count", shipped.WarmCount, "at most `N` warm containers on each agent; 0: none")
 	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
 	flags.StringSliceVar(&o.WebhookAllow, "webhook-allow", nil, "`ADDRESSES` or prefixes that webhooks may call although they are not public, such as 127.0.0.1")

@@ -244,8 +244,8 @@ func runtimes(nodes []api.Node) []Finding {
 		return found
 	}
 	return append(found, Finding{Severity: Advice, Detail: "tasks would start several times as fast on " + firstNames(untried) + " without Docker Engine",
-		Remedy: "Upgrade the agent if it is older than ecsctl. Then install crun, set `runtime: auto` and `warm_count: 8` in /etc/ecs/agent.yaml, and restart the agent (docs/operate/runtimes.md). " +
-			"For a cluster of `ecsctl dep create`, add `\"runtime\": \"auto\"` to deployment.json and run `ecsctl dep upgrade`."})
+		Remedy: "Upgrade the agent if it is older than ecsctl, and remove `runtime: docker` from /etc/ecs/agent.yaml " +
+			"or from deployment.json. See docs/operate/runtimes.md."})
 }
 
 // firstNames sorts names, lists the first few and counts the others.

@@ -11,8 +11,8 @@ import (
 	"ecs/proto/api"
 )
 
-const closeNetworks = "Set egress_allow in /etc/ecs/agent.yaml to the private networks that tasks need, or to [none], and restart the agent. " +
-	"For a cluster of `ecsctl dep create`, set it in deployment.json and run `ecsctl dep upgrade`. See \"Private networks\" in docs/operate/security.md."
+const closeNetworks = "Upgrade the agent. First set egress_allow to the private networks that tasks need, " +
+	"because the upgrade closes all others. See \"Private networks\" in docs/operate/security.md."
 
 // privateNetworks says which private networks the settings of the agents leave open to tasks.
 func privateNetworks(nodes []api.Node, controls []api.Voter) (found []Finding) {
@@ -35,22 +35,15 @@ func privateNetworks(nodes []api.Node, controls []api.Voter) (found []Finding) {
 func reachOf(attributes map[string]string, controls []api.Voter) Finding {
 	p, known := netguard.PolicyOf(attributes[task.AttributeReach])
 	if !known {
-		return warn("Upgrade the agent to the version of ecsctl, and run this command again.", "tasks may reach private networks: this version of the agent does not say which")
+		return warn(closeNetworks, "tasks may reach private networks, because the agent is of an earlier release")
 	}
 	f := Finding{Severity: OK, Detail: "tasks reach no private network"}
-	open, denied := p.ForEgress(nil).OpenPrivate(), netguard.Join(p.Deny, ", ")
-	switch {
-	case len(p.Allow) > 0:
+	if len(p.Allow) > 0 {
 		f.Detail += " except " + netguard.Join(p.Allow, ", ") + " (egress_allow)"
 		if exposed := exposedControls(p, controls); len(exposed) > 0 {
 			f = warn("Name only the servers that tasks need in egress_allow, or add the cluster's subnets to egress_deny, and restart the agent.",
 				"egress_allow opens %s, so tasks may reach the control nodes at %s", netguard.Join(p.Allow, ", "), firstNames(exposed))
 		}
-	case len(open) == 0:
-	case denied == "":
-		f = warn(closeNetworks, "tasks with egress reach %s, except for the private subnets that their machine is connected to", netguard.Join(open, ", "))
-	default:
-		f = warn(closeNetworks, "tasks with egress reach %s, including their machine's own subnets in those ranges; egress_deny closes only %s", netguard.Join(open, ", "), denied)
 	}
 	if len(p.ListsAllow) > 0 {
 		f.Detail += "; allowlists may lead to " + netguard.Join(p.ListsAllow, ", ") + " (hosts_private)"

@@ -10,15 +10,14 @@ import (
 
 func TestDoctorSaysWhichPrivateNetworksAreOpen(t *testing.T) {
 	for policy, want := range map[string]string{
-		"":              "warning .* Upgrade the agent",
-		"allow=":        "warning .* reach 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, except .* Set egress_allow",
-		"deny=12.0.0.1": "warning .* including their machine's own subnets .* only 12.0.0.1/32",
-		"deny=10.0.0.0/8,172.16.0.0/12,192.168.0.0/16": "warning .* reach 100.64.0.0/10, ",
-		"allow=none deny=12.0.0.1":                     "ok .*on a1, a2, tasks reach no private network }",
-		"allow=10.2.0.0/16 hosts=10.3.0.1":             "ok .* except 10.2.0.0/16 .* allowlists may lead to 10.3.0.1/32",
-		"allow=10.0.0.0/8":                             "warning .* may reach the control nodes at 10.1.0.5 Name only",
-		"allow=10.0.0.0/8 deny=10.1.0.0/24":            "ok .* except 10.0.0.0/8",
-		"allow=10.1.0.5":                               "ok .* except 10.1.0.5/32",
+		"":                                  "warning .* Upgrade the agent",
+		"allow=":                            "warning .* may reach private networks.* Upgrade the agent",
+		"allow= deny=12.0.0.1":              "warning .* may reach private networks.* Upgrade the agent",
+		"allow=none deny=12.0.0.1":          "ok .*on a1, a2, tasks reach no private network }",
+		"allow=10.2.0.0/16 hosts=10.3.0.1":  "ok .* except 10.2.0.0/16 .* allowlists may lead to 10.3.0.1/32",
+		"allow=10.0.0.0/8":                  "warning .* may reach the control nodes at 10.1.0.5 Name only",
+		"allow=10.0.0.0/8 deny=10.1.0.0/24": "ok .* except 10.0.0.0/8",
+		"allow=10.1.0.5":                    "ok .* except 10.1.0.5/32",
 	} {
 		has := map[string]string{"egress": "true", "egress_policy": policy}
 		found := privateNetworks([]api.Node{{Name: "a1", Attributes: has}, {Name: "a2", Attributes: has}, {Name: "gone", Status: "left", Attributes: has}, {Name: "offline"}},

@@ -20,7 +20,6 @@ import (
 	"ecs/internal/gce"
 	"ecs/internal/task"
 	"ecs/ops/enroll"
-	"ecs/ops/package/shipped"
 )
 
 const (
@@ -39,10 +38,6 @@ var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "port.c
 // wait for their removal.
 const imageCachePercent = 40
 
-// privateNetworks are closed to tasks. A cluster that is not closed by default needs the list, because an instance
-// has a /32 address, from which the agent cannot derive the cluster's network.
-var privateNetworks = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"}
-
 // nodeSettings are the settings that both daemons of an instance have.
 func (in *instance) nodeSettings(daemon string) map[string]any {
 	return map[string]any{"name": in.self.Name, "zone": "auto", "advertise": in.self.Address, "join": []string{"gce:" + in.cluster},
@@ -53,14 +48,11 @@ func (in *instance) nodeSettings(daemon string) map[string]any {
 func (in *instance) writeAgent() (changed bool, err error) {
 	settings := in.nodeSettings("agent")
 	settings["gossip_addr"] = ":7947" // a control node on the same machine uses 7946
-	denied := strings.FieldsFunc(in.denied, func(r rune) bool { return r == ',' })
 	if in.allowed != "" {
-		settings["egress_allow"] = strings.Split(in.allowed, ",") // this closes all other private networks
-	} else {
-		denied = append(denied, privateNetworks...)
+		settings["egress_allow"] = strings.Split(in.allowed, ",")
 	}
-	if len(denied) > 0 {
-		settings["egress_deny"] = denied
+	if in.denied != "" {
+		settings["egress_deny"] = strings.Split(in.denied, ",")
 	}
 	diskGB := gce.DefaultDiskGB
 	if in.diskGB != "" {
@@ -69,11 +61,14 @@ func (in *instance) writeAgent() (changed bool, err error) {
 		}
 	}
 	settings["image_cache"] = fmt.Sprintf("%dGiB", max(1, diskGB*imageCachePercent/100))
-	if in.runtime == "auto" { // otherwise the agent's defaults apply
-		settings["runtime"], settings["warm_count"] = in.runtime, shipped.WarmCount()
+	if in.runtime != "" {
+		settings["runtime"] = in.runtime
 	}
 	if in.reads != "" {
 		settings["artifact_registry"] = strings.Split(in.reads, ",")
+	}
+	if in.images != "" {
+		settings["local_images"] = strings.Split(in.images, ",")
 	}
 	if in.pool != "" {
 		settings["pool"] = in.pool

@@ -99,12 +99,12 @@ func TestAnInstanceWritesItsSettings(t *testing.T) {
 	if agent["runtime"] != nil || agent["warm_count"] != nil || agent["artifact_registry"] != nil {
 		t.Errorf("got %v, want the defaults for an instance without the attribute ecs-runtime", agent)
 	}
-	in = onInstance(t, map[string]string{"ecs-cluster": "prod", "ecs-role": "agent", "ecs-runtime": "auto", "ecs-artifact-registry": "gcr.io/a,gcr.io/b"}, nil, nil)
+	in = onInstance(t, map[string]string{"ecs-cluster": "prod", "ecs-role": "agent", "ecs-runtime": "docker", "ecs-artifact-registry": "gcr.io/a,gcr.io/b"}, nil, nil)
 	if _, err := in.writeAgent(); err != nil {
 		t.Fatal(err)
 	}
-	if agent := read("agent.yaml"); agent["runtime"] != "auto" || agent["warm_count"] != 8 {
-		t.Errorf("got %v, want the runtime auto and 8 warm containers", agent)
+	if agent := read("agent.yaml"); agent["runtime"] != "docker" {
+		t.Errorf("got %v, want the runtime docker", agent)
 	}
 	if got, _ := read("agent.yaml")["artifact_registry"].([]any); !slices.Equal(got, []any{"gcr.io/a", "gcr.io/b"}) {
 		t.Errorf("got the repositories %v", got)

@@ -25,8 +25,8 @@ contents:
   - {src: usr/lib/systemd/system/ecs-tasks.service, dst: /usr/lib/systemd/system/ecs-tasks.service}
   - {src: usr/lib/systemd/system/ecsfence.slice, dst: /usr/lib/systemd/system/ecsfence.slice}
   - {src: etc/needrestart/conf.d/ecs.conf, dst: /etc/needrestart/conf.d/ecs.conf, type: config}
-  # postinst copies the settings to /etc/ecs. They are no conffile, because dpkg would replace
-  # one that was never edited, and so change how an upgraded machine runs its tasks.
+  # postinst copies the settings to /etc/ecs. They are no conffile, so that an upgrade never stops
+  # to ask about an edited file.
   - {src: etc/ecs/agent.yaml, dst: /usr/share/ecs/agent.yaml}
   - {dst: /etc/ecs, type: dir, file_info: {mode: 0755}}
   - {src: usr/share/man/man8/ecs-agent.8.gz, dst: /usr/share/man/man8/ecs-agent.8.gz}

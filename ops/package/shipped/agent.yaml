@@ -22,6 +22,9 @@
 # The private networks that tasks may reach, such as that of a package mirror.
 #egress_allow: [10.20.0.0/24]
 
+# The images in this machine's Docker Engine that every caller may run without a registry.
+#local_images: ["app:1", "tools/*"]
+
 # What tasks may not use: it is for the system, Docker Engine and the agent.
 #reserve: cpu=0.1,memory=256MiB
 
@@ -35,11 +38,11 @@
 
 # With auto, the agent starts containers itself where it can, which is several times as fast as
 # through Docker Engine. `docker ps` does not show them, but `ecsctl nodes ps` does. With docker,
-# or without this line, Docker Engine starts them.
-runtime: auto
+# Docker Engine starts them.
+#runtime: auto
 
 # How many containers may be started ahead of tasks, so that tasks start sooner.
-warm_count: 8
+#warm_count: 8
 
 # `ecsctl join` writes these files. A control node on the same machine has its own
 # certificate.

@@ -1,11 +1,17 @@
 // Package shipped holds the settings files that the packages install. Everything that promises the
-// settings of a new installation, such as `ecsctl dev up` and the clusters of tests, reads them from here.
+// settings of an installation, such as `ecsctl dev up` and the clusters of tests, reads them from here.
 package shipped
 
 import (
 	_ "embed" // for the two files
 
 	"go.yaml.in/yaml/v3"
+)
+
+// These are the defaults of the agent's settings runtime and warm_count.
+const (
+	Runtime   = "auto"
+	WarmCount = 8
 )
 
 var (
@@ -20,12 +26,6 @@ func Agent() map[string]any { return parse(agentFile) }
 
 // Control returns the settings of a newly installed control node by name. The caller may change the map.
 func Control() map[string]any { return parse(controlFile) }
-
-// Runtime returns the agent's setting runtime.
-func Runtime() string { return Agent()["runtime"].(string) }
-
-// WarmCount returns the agent's setting warm_count.
-func WarmCount() int { return Agent()["warm_count"].(int) }
 
 func parse(file []byte) (settings map[string]any) {
 	if err := yaml.Unmarshal(file, &settings); err != nil {

@@ -59,7 +59,7 @@ func measureBroken(ctx context.Context, o options, engine *client.Client) (runs 
 func batchBeside(ctx context.Context, o options, engine *client.Client, registry http.HandlerFunc) (time.Duration, error) {
 	server := httptest.NewServer(registry)
 	defer server.Close()
-	settings := o.withAgents(3, shipped.Runtime(), shipped.WarmCount())
+	settings := o.withAgents(3, shipped.Runtime, shipped.WarmCount)
 	for _, text := range []string{"agent.cpus=2", "a1.local_images=deny", "a1.default_registry=" + server.Listener.Addr().String()} {
 		setting, err := devcluster.ParseSetting(text)
 		if err != nil {

@@ -59,7 +59,7 @@ func measureDatasets(ctx context.Context, o options, engine *client.Client) (_ *
 	}
 	var r datasetResults
 	with := func(warm int, measure func(*cluster) error) error {
-		settings := o.withAgents(1, shipped.Runtime(), warm)
+		settings := o.withAgents(1, shipped.Runtime, warm)
 		offer := "ref=" + filepath.Dir(file) + ":*"
 		settings.Settings = []devcluster.Setting{{Target: "agent", Name: "datasets", Value: offer}}
 		c, err := up(ctx, filepath.Join(dir, fmt.Sprint(warm)), engine, settings)
@@ -78,7 +78,7 @@ func measureDatasets(ctx context.Context, o options, engine *client.Client) (_ *
 	if err != nil {
 		return nil, err
 	}
-	return &r, with(shipped.WarmCount(), func(c *cluster) (err error) {
+	return &r, with(shipped.WarmCount, func(c *cluster) (err error) {
 		r.WarmStart, err = c.compareStarts(ctx, o, true)
 		return err
 	})

@@ -83,7 +83,7 @@ func withCluster(ctx context.Context, engine *client.Client, settings devcluster
 func measureDirect(ctx context.Context, o options, rep *report, engine *client.Client) error {
 	return withCluster(ctx, engine, o.installation(), func(installed *cluster) error {
 		o.port += len(installed.Endpoints)
-		err := withCluster(ctx, engine, o.withAgents(1, shipped.Runtime(), 0), func(cold *cluster) (err error) {
+		err := withCluster(ctx, engine, o.withAgents(1, shipped.Runtime, 0), func(cold *cluster) (err error) {
 			rep.Direct, err = directTimes(ctx, o, cold, installed)
 			return err
 		})

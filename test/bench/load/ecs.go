@@ -35,7 +35,7 @@ const ownStore = "own"
 
 // installation returns the settings of a new installation with TLS, an object store and one agent, as a machine has.
 func (o options) installation() devcluster.Options {
-	return o.withAgents(1, shipped.Runtime(), shipped.WarmCount())
+	return o.withAgents(1, shipped.Runtime, shipped.WarmCount)
 }
 
 // withAgents is installation with other agents.

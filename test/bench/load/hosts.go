@@ -61,7 +61,7 @@ func measureHosts(ctx context.Context, o options, engine *client.Client) (*hostR
 	}
 	defer in.Close()
 	found := &hostResults{}
-	err = withCluster(ctx, engine, o.withAgents(1, shipped.Runtime(), 0), func(c *cluster) error { return found.measureStarts(ctx, o, c, "new container") })
+	err = withCluster(ctx, engine, o.withAgents(1, shipped.Runtime, 0), func(c *cluster) error { return found.measureStarts(ctx, o, c, "new container") })
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // otherBatch is how many tasks of another kind run before each task that is measured after a batch.
-var otherBatch = 3 * shipped.WarmCount()
+var otherBatch = 3 * shipped.WarmCount
 
 // mixedCases are the rows of the part mixed, each with the most time that it is meant to take, relative to bubblewrap.
 var mixedCases = []struct {

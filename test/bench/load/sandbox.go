@@ -57,7 +57,7 @@ func measureSandboxes(ctx context.Context, o options, engine *client.Client) (*s
 	found := &sandboxes{}
 	return found, withCluster(ctx, engine, o.installation(), func(installed *cluster) error {
 		o.port += len(installed.Endpoints)
-		return withCluster(ctx, engine, o.withAgents(1, shipped.Runtime(), 0), func(cold *cluster) (err error) {
+		return withCluster(ctx, engine, o.withAgents(1, shipped.Runtime, 0), func(cold *cluster) (err error) {
 			if found.Runtime, err = installed.runtime(ctx); err != nil {
 				return err
 			}

@@ -57,7 +57,7 @@ func runSoak(ctx context.Context, args []string) error {
 	port := f.Int("port", 18548, "first `PORT` for the cluster")
 	f.IntVar(&s.tasks, "tasks", 20_000, "total `NUMBER` of tasks")
 	f.IntVar(&s.odd, "odd", 6, "every `N`th task has a different shape")
-	mode := f.String("runtime", shipped.Runtime(), "`RUNTIME` of the agents: docker, direct, or auto, which is direct for root")
+	mode := f.String("runtime", shipped.Runtime, "`RUNTIME` of the agents: docker, direct, or auto, which is direct for root")
 	f.StringVar(&s.network, "network", "none", "`NETWORK` of the tasks: none, egress or hosts; with a network, each fetches a file from a server on this machine")
 	f.DurationVar(&s.span, "span", time.Hour, "`DURATION` of the run, if the machine is fast enough")
 	f.IntVar(&s.parallel, "parallel", 4, "maximum `NUMBER` of concurrent tasks")

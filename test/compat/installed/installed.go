@@ -15,7 +15,6 @@ import (
 
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/devcluster"
-	"ecs/ops/package/shipped"
 )
 
 // UseTLS makes the control nodes of the cluster in dir serve HTTPS. It returns the file of the authority that clients must trust.
@@ -35,11 +34,18 @@ func UseTLS(t *testing.T, dir string) string {
 	return filepath.Join(dir, clusterfiles.CACert)
 }
 
-// UseShippedRuntime gives the agents of the cluster in dir the runtime and the warm containers of the packages.
-func UseShippedRuntime(t *testing.T, dir string) {
+// UseDefaultRuntime removes the runtime and the warm containers from the settings of the agents of the cluster in dir.
+func UseDefaultRuntime(t *testing.T, dir string) {
 	t.Helper()
 	change(t, filepath.Join(dir, "a*", "config.yaml"), yaml.Marshal,
-		map[string]any{"runtime": shipped.Runtime(), "warm_count": shipped.WarmCount(), "warm_memory": nil})
+		map[string]any{"runtime": nil, "warm_count": nil, "warm_memory": nil})
+}
+
+// NameLocalImages takes the upgrade step with which the agents of the cluster in dir keep running the tests' images.
+// Agents of all releases know the value.
+func NameLocalImages(t *testing.T, dir string) {
+	t.Helper()
+	ChangeAgents(t, dir, "local_images: allow")
 }
 
 // ChangeAgents gives the agents of the cluster in dir settings in YAML, which replace those of the same names.

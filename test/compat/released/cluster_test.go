@@ -198,7 +198,8 @@ func revive(t *testing.T, r release, programs string) *revived {
 			c.renewBackup(t, authority)
 		}
 	}
-	// The oldest cluster keeps its settings, to show that the files of an earlier `ecsctl dev up` work as they are.
+	installed.NameLocalImages(t, c.dir)
+	// The oldest cluster keeps its other settings, to show that the files of an earlier `ecsctl dev up` still work.
 	scheme, transport := "http://", &http.Transport{ForceAttemptHTTP2: true}
 	if r.Number != releases.All()[0].Number {
 		scheme, transport.TLSClientConfig = "https://", c.makeInstallation(t, contexts)
@@ -238,10 +239,10 @@ func revive(t *testing.T, r release, programs string) *revived {
 	return c
 }
 
-// makeInstallation switches the cluster and the files with its contexts to TLS, and the agents to the shipped runtime.
+// makeInstallation switches the cluster and the files with its contexts to TLS, and the agents to the default runtime.
 func (c *revived) makeInstallation(t *testing.T, contexts []string) *tls.Config {
 	t.Helper()
-	installed.UseShippedRuntime(t, c.dir)
+	installed.UseDefaultRuntime(t, c.dir)
 	trust := devcluster.Status{CACert: installed.UseTLS(t, c.dir)}
 	t.Setenv("SSL_CERT_FILE", trust.CACert) // for ecsctl and Python
 	for _, file := range contexts {

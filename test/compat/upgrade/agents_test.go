@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/test/compat/installed"
 )
 
 // upgradeAgents installs a version on the agents: on one after an orderly stop, which
@@ -17,6 +18,8 @@ import (
 // adopts.
 func (c *cluster) upgradeAgents(t *testing.T, l *load, p programs) {
 	t.Helper()
+	// The witness needs the engine's events. The oldest release has neither setting, and would now get the defaults.
+	installed.ChangeAgents(t, c.Dir, "runtime: docker\nwarm_count: 0")
 	agents := c.agents()
 	if err := agents[0].install(life, p); err != nil {
 		t.Fatal(err)

@@ -110,8 +110,8 @@ func start(t *testing.T, p programs, flags ...string) *cluster {
 			t.Error(err)
 		}
 	})
-	args := slices.Concat([]string{"dev", "up", "--json", "--dir", dir, "--agents", "2", "--warm-count", strconv.Itoa(shipped.WarmCount())},
-		p.ifKnown(t, "--tls"), p.ifKnown(t, "--runtime", shipped.Runtime()), p.ifKnown(t, "--object-store", filepath.Join(dir, "objects")))
+	args := slices.Concat([]string{"dev", "up", "--json", "--dir", dir, "--agents", "2", "--warm-count", strconv.Itoa(shipped.WarmCount)},
+		p.ifKnown(t, "--tls"), p.ifKnown(t, "--runtime", shipped.Runtime), p.ifKnown(t, "--object-store", filepath.Join(dir, "objects")))
 	for try := 0; ; try++ {
 		out, said, err := p.ecsctl(life, nil, slices.Concat(args, []string{"--http-port", strconv.Itoa(ports.For(t))}, flags)...)
 		if err != nil && strings.Contains(said, "in use") && try < 5 {
@@ -125,6 +125,7 @@ func start(t *testing.T, p programs, flags ...string) *cluster {
 		}
 		break
 	}
+	installed.NameLocalImages(t, dir)
 	plain := c.CACert == "" // before 1.4.0, `ecsctl dev up` had no --tls
 	if plain {
 		c.CACert = installed.UseTLS(t, dir)

@@ -23,7 +23,6 @@ import (
 	"os/exec"
 	ossignal "os/signal"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -231,15 +230,12 @@ func Own(t *testing.T, flags ...string) *Cluster {
 }
 
 // Runtime returns the runtime of agents whose test names none.
-func Runtime() string { return cmp.Or(os.Getenv("ECS_TEST_RUNTIME"), shipped.Runtime()) }
+func Runtime() string { return cmp.Or(os.Getenv("ECS_TEST_RUNTIME"), shipped.Runtime) }
 
 // devUp starts a cluster whose control nodes serve HTTP from a port upwards.
 func devUp(dir string, port int, flags ...string) (*Cluster, error) {
 	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port),
 		"--runtime", Runtime(), "--tls=" + cmp.Or(os.Getenv("ECS_TEST_TLS"), "true")}, flags...)
-	if Runtime() == "docker" { // Such agents were installed before the packages had warm containers.
-		args = slices.Insert(args, 2, "--warm-count", "0")
-	}
 	cmd := exec.Command(filepath.Join(Binaries, "ecsctl"), args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -50,20 +50,23 @@ func TestThreeMachines(t *testing.T) {
 	began := time.Now()
 	c := &threeMachines{t: t, machines: machines}
 	r := c.reader(t)
+	r.Names["s3://my-bucket"] = startStore(t, machines[0]).URL
 	all(t, machines, "docker load --input /root/busybox.tar")
 	machines[1].Run(earlierAgent)
 	all(t, machines[1:], "apt-get install --yes /root/*.deb")
 	r.Run("first-cluster.md", "1. Install")
+	all(t, machines, "echo 'local_images: ["+images.Busybox+"]' >>/etc/ecs/agent.yaml; systemctl restart ecs-agent")
 	installed := time.Now()
 	r.Run("first-cluster.md", "2. Make the cluster")
 	r.Run("first-cluster.md", "3. Add the other machines")
 	r.RunOn(map[string]string{"m2": "m3"}, "first-cluster.md", "3. Add the other machines")
 	r.Run("first-cluster.md", "4. Run a task")
+	r.Run("first-cluster.md", "5. Test a backup")
 	c.use = strings.Join(lines(machines[0].Run("ecsctl cluster init"), "export "), "\n") + "\n"
 	c.ready()
 	c.runOnEach()
 	all(t, machines, "test -f /var/log/ecs/audit.log")
-	c.onlyNewAgentsStartDirectly()
+	c.allAgentsStartDirectly()
 	c.copyFiles()
 	c.buildAndRunBatch()
 	t.Logf("installed after %s, tasks run on all machines after %s", installed.Sub(began).Round(time.Second), time.Since(began).Round(time.Second))
@@ -129,12 +132,11 @@ test "$(echo "$status" | awk '$2 == "control" && ($4 == "yes" || $4 == "leader")
 test "$(ecsctl nodes ls | grep -c ' ready ')" = 3`)
 }
 
-// onlyNewAgentsStartDirectly wants the upgraded agent to keep its runtime, and advice to change it.
-func (c *threeMachines) onlyNewAgentsStartDirectly() {
+// allAgentsStartDirectly wants the upgraded agent to have the runtime of the new ones.
+func (c *threeMachines) allAgentsStartDirectly() {
 	c.t.Helper()
 	c.machines[0].Await(within, c.use+`ecsctl nodes ls | tee /run/nodes
-test "$(grep -cE '^m[13] .* direct/crun |^m2 .* docker ' /run/nodes)" = 3
-ecsctl doctor --cluster | grep '^advice .* on m2 '`)
+test "$(grep -cE '^m[123] .* direct/crun ' /run/nodes)" = 3`)
 }
 
 // runOnEach runs a task on every machine.

@@ -34,8 +34,7 @@ gossip_addr: :7947
 join: 127.0.0.1:7946
 grace: 1s
 egress_allow: [198.51.100.0/24]
-runtime: auto
-warm_count: 8
+local_images: [ecs-test/*]
 `
 	// firstCertificates is how long they are good: as long as a slow machine takes to
 	// start the services and get the next ones.

@@ -74,10 +74,7 @@ func (c *threeMachines) shutDownWithSandbox(r *runbook.Runner) {
 func (c *threeMachines) runbooks(r *runbook.Runner) {
 	m1, m2, m3 := c.machines[0], c.machines[1], c.machines[2]
 	r.Run("keys-and-certificates.md", "The first admin key")
-	objects := c.startStore()
-	defer objects.Close()
-	r.Names["s3://my-bucket"] = objects.URL
-	m1.Run(c.use + "mv /etc/ecs/backup.key /root; ecsctl cluster set 'object_store=" + objects.URL + "'")
+	m1.Run("mv /etc/ecs/backup.key /root")
 	r.Run("backup.md", "Back up the cluster")
 	r.Run("backup.md", "Back up to files")
 	c.shutDownWithSandbox(r)

@@ -76,6 +76,9 @@ ExecStart=/usr/bin/docker load --input /var/lib/task-images.tar
 ExecStart=/bin/rm /var/lib/task-images.tar
 `
 
+// imagesSetting lets the agent run the images of imagesUnit.
+const imagesSetting = "[Service]\nEnvironment=ECS_AGENT_LOCAL_IMAGES=allow\n"
+
 func environment(metadata, endpoint string) map[string]string {
 	return map[string]string{"GCE_METADATA_HOST": metadata, "ECS_GOOGLE_ENDPOINT": endpoint}
 }
@@ -106,6 +109,7 @@ func guestFiles(metadata, endpoint string, images []byte) []container.File {
 		file("/etc/apt/sources.list", 0o644, container.Mirror),         // no other is within reach
 	}
 	if images != nil {
+		files = append(files, file("/etc/systemd/system/ecs-agent.service.d/images.conf", 0o644, imagesSetting))
 		files = append(files, file("/etc/systemd/system/task-images.service", 0o644, imagesUnit), container.File{Path: "/var/lib/task-images.tar", Mode: 0o600, Text: images},
 			container.File{Path: "/etc/systemd/system/multi-user.target.wants/task-images.service", Link: "/etc/systemd/system/task-images.service"})
 	}
