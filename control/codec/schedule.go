@@ -39,6 +39,7 @@ func ParseScheduleHead(line []byte, name string) (*BatchHead, error) {
 		// Only the runs get the name, because the input would otherwise count as the newest of them.
 		h.Name, h.AllowEmpty = "", true
 		h.Timing = &state.Timing{Name: name, Cron: expression, TimeZone: zone.String(), Overlap: o.Bool("overlap")}
+		h.Timing.Replace = o.Bool("replace")
 		// Nobody waits for a scheduled run, so its results have to outlast a weekend.
 		h.Spec.Retention = cmp.Or(h.Spec.Retention, task.MaxRetention)
 	})

@@ -129,10 +129,23 @@ func (l *Lifecycle) Move(ctx context.Context, t *task.Task) (*task.Task, error) 
 
 func (l *Lifecycle) suspend(ctx context.Context, t *task.Task, cause task.PauseCause) error {
 	_, err := l.whileRunning(ctx, t, func(t *task.Task) error {
+		if cause == task.PauseRequested {
+			if err := l.notePauseAsked(ctx, t); err != nil {
+				return err
+			}
+		}
 		_, err := l.pauses.Pause(ctx, t, cause)
 		return err
 	})
 	return err
+}
+
+// notePauseAsked proposes state.NotePauseAsked for a task with a live attempt.
+func (l *Lifecycle) notePauseAsked(ctx context.Context, t *task.Task) error {
+	if t.PauseAskedFor == t.LastAttempt() || l.State.Snapshot().LogVersion() < state.LogVersionCleanUps {
+		return nil
+	}
+	return l.Change(ctx, state.NotePauseAsked{AttemptID: t.Live().AttemptID(t.ID)}, "pause task "+string(t.ID))
 }
 
 // Resume puts a paused task into the queue. If the task is not paused, Resume only makes sure that no earlier request

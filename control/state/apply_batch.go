@@ -178,7 +178,10 @@ func (c *change) beginBatch(id task.ID, asked *Batch, after task.ID) Outcome {
 		b.Pattern = asked.Pattern
 	}
 	if c.logVersion >= LogVersionTimeZones {
-		b.TimeZone = c.timeZoneOf(asked)
+		b.TimeZone = asked.TimeZone
+	}
+	if c.logVersion >= LogVersionOwnSchedules {
+		b.Unscheduled = c.isUnscheduled(asked)
 	}
 	if b.Timing != nil {
 		if err := c.refuseInput(b); err != nil {

@@ -148,7 +148,7 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 	}
 	var unfinished *Batch
 	for b := range batchesNamed(c.batches.byID, s.Owner, s.Name) {
-		if !b.Finished() {
+		if !b.Finished() && !b.Unscheduled {
 			unfinished = b
 		}
 	}
@@ -165,6 +165,7 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 	}
 	asked := *s.Input
 	asked.Template, asked.Quota, asked.Name, asked.Timing = cmd.Template, cmd.Quota, s.Name, nil
+	asked.InputOf = s.Input.ID()
 	if cmd.CatchUp {
 		asked.CatchUpAt = r.DueAt
 	}

@@ -42,8 +42,8 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.FinishedAt, t.MovedDeadline, t.DeadlineSpan, t.Repository, t.Batch, t.StoredFiles = time.Time{}, time.Time{}, 0, "", "", nil
 	t.Saved, t.Paused, t.ResumeFor, t.Moves, t.PauseError, t.Recovery = nil, nil, 0, 0, "", ""
 	t.SaveError, t.Rollback, t.LinksRevokedAt = "", nil, time.Time{}
-	t.ResumeTickets, t.PauseWanted = nil, false
 	t.Hold, t.ReadAt = task.Hold{}, time.Time{}
+	t.ResumeTickets, t.PauseWanted, t.PauseAskedFor = nil, false, 0
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}

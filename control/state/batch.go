@@ -42,8 +42,11 @@ type Batch struct {
 	// run of that name has begun.
 	Name       string
 	Superseded bool
-	Columns    []string // the header of the table that the items were made from
-	Pattern    ItemPattern
+	// Unscheduled means that the batch has a name, but is neither a run of a schedule nor a retry of one. A schedule of
+	// that name ignores it. The field is false for batches from before LogVersionOwnSchedules.
+	Unscheduled bool
+	Columns     []string // the header of the table that the items were made from
+	Pattern     ItemPattern
 
 	// Timing is set if the batch is the input of a schedule. InputOf is set if the batch is a run of a schedule, and
 	// names the input whose Pieces it shares.

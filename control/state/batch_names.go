@@ -27,7 +27,8 @@ func batchesNamed(in tree.Reader[*Batch], owner, name string) iter.Seq[*Batch] {
 }
 
 // supersede marks the earlier runs with the name of a new batch. The mark keeps the name from falling back to
-// old results when the new run is deleted before them. A retry belongs to the run that it repeats.
+// old results when the new run is deleted before them. A retry belongs to the run that it repeats, and a trial
+// with the name of a schedule supersedes only other trials.
 func (c *change) supersede(b *Batch) {
 	switch {
 	case b.Name == "":
@@ -40,8 +41,9 @@ func (c *change) supersede(b *Batch) {
 	case !b.CatchUpAt.IsZero() && c.hasLaterRun(b):
 		b.Superseded = true
 	default:
+		isTrial := b.Unscheduled && c.schedules.current().Find(b.Template.Owner, b.Name) != nil
 		for _, earlier := range slices.Collect(batchesNamed(c.batches.byID, b.Template.Owner, b.Name)) {
-			if earlier.Superseded {
+			if earlier.Superseded || isTrial && !earlier.Unscheduled {
 				continue
 			}
 			c.batches.change(earlier.ID()).Superseded = true
@@ -52,14 +54,32 @@ func (c *change) supersede(b *Batch) {
 	}
 }
 
-// timeZoneOf returns the time zone of a new batch. A trial with the name of a schedule counts as its run, so it gets the
-// schedule's zone too.
-func (c *change) timeZoneOf(asked *Batch) string {
-	s := c.schedules.current().Find(asked.Template.Owner, asked.Name)
-	if s == nil || asked.RetryOf != "" {
-		return asked.TimeZone
+// isUnscheduled returns Batch.Unscheduled for a new batch.
+func (c *change) isUnscheduled(asked *Batch) bool {
+	if of := c.batches.get(asked.RetryOf); of != nil {
+		return of.Unscheduled || of.isStartedByHand()
 	}
-	return s.Input.TimeZone
+	return asked.isStartedByHand()
+}
+
+// isStartedByHand reports whether a batch has a name, and is neither a run of a schedule nor a retry.
+func (b *Batch) isStartedByHand() bool { return b.Name != "" && b.InputOf == "" && b.RetryOf == "" }
+
+// NewestRun returns the first batch of the run that a name stands for, or nil. While the name has a schedule, that is
+// always one of the schedule's own runs.
+func (sn *Snapshot) NewestRun(owner, name string) (newest *Batch) {
+	s := sn.schedules.Find(owner, name)
+	for b := range sn.BatchesNamed(owner, name) {
+		// Under older log versions, a batch that was started by hand has superseded scheduled runs too.
+		isLastStarted := s != nil && b.Template.Seq == s.StartedSeq && b.CatchUpAt.IsZero()
+		switch {
+		case b.InputOf != "" && (!b.Superseded || isLastStarted):
+			return b
+		case s == nil && b.isStartedByHand() && !b.Superseded:
+			newest = b
+		}
+	}
+	return newest
 }
 
 // hasLaterRun reports whether a schedule with the name of a catch-up has started a run for a later time.

@@ -93,7 +93,7 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 		Halted: b.Halted, CancelledAfterHalt: b.CancelledAfterHalt, OriginalItems: uint32(b.OriginalItems),
 		ItemFilesOf: string(b.ItemFilesOf), Name: b.Name, Superseded: b.Superseded, Columns: b.Columns, Timing: fromTiming(b.Timing), InputOf: string(b.InputOf),
 		SharedFilesOf: string(b.SharedFilesOf), CatchUpAt: wire.FromTime(b.CatchUpAt), MissedAt: wire.FromTime(b.MissedAt),
-		PatternArgs: b.Pattern.Args, PatternEnv: b.Pattern.Env,
+		PatternArgs: b.Pattern.Args, PatternEnv: b.Pattern.Env, Unscheduled: b.Unscheduled,
 		RetryOf: string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
 		Started: uint32(b.Started), StopAs: string(b.StopAs), StopReason: b.StopReason, FinishedAt: wire.FromTime(b.FinishedAt)}
 }
@@ -109,7 +109,7 @@ func toBatch(m *ecsv1.Batch) *Batch {
 		ItemFilesOf: task.ID(m.GetItemFilesOf()), Name: m.GetName(), Superseded: m.GetSuperseded(), Columns: m.GetColumns(),
 		Timing: toTiming(m.GetTiming()), InputOf: task.ID(m.GetInputOf()), SharedFilesOf: task.ID(m.GetSharedFilesOf()),
 		CatchUpAt: wire.ToTime(m.GetCatchUpAt()), MissedAt: wire.ToTime(m.GetMissedAt()),
-		Pattern: ItemPattern{Args: m.GetPatternArgs(), Env: m.GetPatternEnv()},
+		Pattern: ItemPattern{Args: m.GetPatternArgs(), Env: m.GetPatternEnv()}, Unscheduled: m.GetUnscheduled(),
 		RetryOf: task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
 		Started: int(m.GetStarted()), StopAs: task.Outcome(m.GetStopAs()), StopReason: m.GetStopReason(), FinishedAt: wire.ToTime(m.GetFinishedAt())}
 }

@@ -177,6 +177,12 @@ const LogVersionImagePins = 11
 // LogVersionOneRetry is the first log version with StoreBatch.After, and in which a batch has one retry at a time.
 const LogVersionOneRetry = 11
 
+// LogVersionCleanUps is the first log version with CleanUp and NotePauseAsked.
+const LogVersionCleanUps = 11
+
+// LogVersionOwnSchedules is the first log version with Timing.Replace and Batch.Unscheduled.
+const LogVersionOwnSchedules = 11
+
 // LogVersionTimeZones is the first log version with Batch.TimeZone.
 const LogVersionTimeZones = 11
 
@@ -248,6 +254,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if saved := m.GetNoteSaved(); saved != nil && inUse < logVersionBusySaves {
 		saved.Busy = false
+	}
+	if timing := m.GetStoreBatch().GetBegin().GetTiming(); timing != nil && inUse < LogVersionOwnSchedules {
+		timing.Replace = false
 	}
 	if resume := m.GetResumeSandbox(); resume != nil && inUse < LogVersionCallers {
 		resume.Ticket = 0

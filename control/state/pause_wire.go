@@ -35,6 +35,12 @@ func pauseToWire(c Command, m *ecsv1.Command) {
 	case KeepLastSave:
 		keep := &ecsv1.KeepLastSave{Token: wire.FromAttemptID(c.AttemptID), PauseLater: c.PauseLater}
 		m.Kind = &ecsv1.Command_KeepLastSave{KeepLastSave: keep}
+	case NotePauseAsked:
+		asked := &ecsv1.NotePauseAsked{Token: wire.FromAttemptID(c.AttemptID)}
+		m.Kind = &ecsv1.Command_NotePauseAsked{NotePauseAsked: asked}
+	case CleanUp:
+		clean := &ecsv1.CleanUp{Task: string(c.Task), Reason: c.Reason, Grace: int64(c.Grace), KeepResumed: c.KeepResumed}
+		m.Kind = &ecsv1.Command_CleanUp{CleanUp: clean}
 	}
 }
 
@@ -66,6 +72,12 @@ func pauseFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_KeepLastSave:
 		keep := k.KeepLastSave
 		return KeepLastSave{AttemptID: wire.ToAttemptID(keep.GetToken()), PauseLater: keep.GetPauseLater()}
+	case *ecsv1.Command_NotePauseAsked:
+		return NotePauseAsked{AttemptID: wire.ToAttemptID(k.NotePauseAsked.GetToken())}
+	case *ecsv1.Command_CleanUp:
+		clean := k.CleanUp
+		return CleanUp{Task: task.ID(clean.GetTask()), Reason: clean.GetReason(),
+			Grace: time.Duration(clean.GetGrace()), KeepResumed: clean.GetKeepResumed()}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ecs/control/state/tree"
+	"ecs/internal/access"
 	"ecs/internal/task"
 )
 
@@ -16,7 +17,8 @@ import (
 type Timing struct {
 	Name           string
 	Cron, TimeZone string
-	Overlap        bool // a run may start while a batch of this name is unfinished
+	Overlap        bool // a run may start while another run or its retry is unfinished
+	Replace        bool // the input may replace the schedule of another key
 	// LateFirst and LateLast are the first and the last due time of the schedule that this one replaces which had passed
 	// without being settled when the request arrived. They are zero if there was none.
 	LateFirst, LateLast time.Time
@@ -153,6 +155,32 @@ func (x Schedules) Owners() iter.Seq[string] {
 	}
 }
 
+// RefuseReplacement returns an error if a key may not store a schedule with this timing, because another key of the
+// same owner has one of that name.
+func (sn *Snapshot) RefuseReplacement(owner, key string, next *Timing) error {
+	old := sn.schedules.Find(owner, next.Name)
+	if !needsConsent(old, key, next) {
+		return nil
+	}
+	return errScheduleExists(old, sn.Key(old.Input.Template.Submitter()))
+}
+
+// needsConsent reports whether old is another key's schedule, and next lacks Replace. old may be nil.
+func needsConsent(old *Schedule, key string, next *Timing) bool {
+	return old != nil && !next.Replace && !access.SameHolder(old.Input.Template.Submitter(), key)
+}
+
+// errScheduleExists refuses to replace a schedule. holder is the schedule's key, or nil if that is unknown.
+func errScheduleExists(s *Schedule, holder *access.Key) *task.Error {
+	key := s.Input.Template.Submitter()
+	if holder != nil {
+		key = access.KeyLabel(key, holder.Name)
+	}
+	return &task.Error{Code: task.CodeScheduleExists, Message: fmt.Sprintf("the schedule %s runs with the key %s, "+
+		"and was not changed: `ecsctl schedules show %[1]s` describes it; choose another name, or discard its command "+
+		"and input with --replace (in programs, the option replace)", s.Name, key)}
+}
+
 // ReasonCopy says why a cluster that was restored as a copy starts no run. Like all reasons that this package stores in
 // a Run, it can change only with the log version.
 const ReasonCopy = "this cluster is a restored copy, which runs no schedules"
@@ -160,8 +188,8 @@ const ReasonCopy = "this cluster is a restored copy, which runs no schedules"
 // ReasonPaused says why a paused schedule has skipped a run.
 const ReasonPaused = "the schedule was paused"
 
-// WhySkip returns why the schedule's own settings keep a run from starting, or "". unfinished is an unfinished batch
-// with the schedule's name, or nil.
+// WhySkip returns why the schedule's own settings keep a run from starting, or "". unfinished is an unfinished run
+// or retry of the schedule, or nil.
 func (s *Schedule) WhySkip(manual bool, unfinished *Batch) string {
 	switch {
 	case s.Paused && !manual:

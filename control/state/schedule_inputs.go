@@ -96,10 +96,15 @@ func (x *scheduleIndexes) count(input *Batch, sign int64) {
 	}
 }
 
-// refuseInput refuses a new input for which there is no room.
+// refuseInput refuses a new input that would replace another key's schedule unasked, or for which there is no room.
 func (c *change) refuseInput(input *Batch) *task.Error {
 	x, owner, more := &c.schedules, input.Template.Owner, input.inputBytes()+runsBytes
-	if old := x.current().Find(owner, input.Timing.Name); old != nil && !c.needsFilesOf(old.Input) {
+	old := x.current().Find(owner, input.Timing.Name)
+	if c.logVersion >= LogVersionOwnSchedules && needsConsent(old, input.Template.Submitter(), input.Timing) {
+		holder, _ := c.access.keysByID.Get([]byte(old.Input.Template.Submitter()))
+		return errScheduleExists(old, holder)
+	}
+	if old != nil && !c.needsFilesOf(old.Input) {
 		more -= old.Input.inputBytes() + runsBytes
 	}
 	limit, why := int64(maxOwnScheduleBytes), ""

@@ -47,7 +47,7 @@ func fromTiming(t *Timing) *ecsv1.ScheduleTiming {
 		return nil
 	}
 	return &ecsv1.ScheduleTiming{Name: t.Name, Cron: t.Cron, TimeZone: t.TimeZone, Overlap: t.Overlap,
-		LateFirst: wire.FromTime(t.LateFirst), LateLast: wire.FromTime(t.LateLast)}
+		Replace: t.Replace, LateFirst: wire.FromTime(t.LateFirst), LateLast: wire.FromTime(t.LateLast)}
 }
 
 func toTiming(m *ecsv1.ScheduleTiming) *Timing {
@@ -55,7 +55,7 @@ func toTiming(m *ecsv1.ScheduleTiming) *Timing {
 		return nil
 	}
 	return &Timing{Name: m.GetName(), Cron: m.GetCron(), TimeZone: m.GetTimeZone(), Overlap: m.GetOverlap(),
-		LateFirst: wire.ToTime(m.GetLateFirst()), LateLast: wire.ToTime(m.GetLateLast())}
+		Replace: m.GetReplace(), LateFirst: wire.ToTime(m.GetLateFirst()), LateLast: wire.ToTime(m.GetLateLast())}
 }
 
 func fromRun(r Run) *ecsv1.ScheduleRun {

@@ -44,6 +44,7 @@ func everyCommand() []state.Command {
 		state.PauseWaiting{Task: "a", After: 1},
 		state.ResumeSandbox{Task: "a", After: 1, For: time.Hour, Repository: "r", Quota: 2, Ticket: 3},
 		state.WithdrawResume{Task: "a", Ticket: 3}, state.KeepLastSave{AttemptID: tok, PauseLater: true},
+		state.NotePauseAsked{AttemptID: tok}, state.CleanUp{Task: "a", Reason: "r", Grace: 1, KeepResumed: true},
 		state.BeginBlob{ID: "image-a", Owner: "ann"}, state.LoseBlob{ID: "image-a"}, state.FindBlob{ID: "image-a"}, state.ForgetBlobs{IDs: []string{"image-a"}, OnlyUploads: true},
 		state.FinishBlob{Blob: state.Blob{ID: "image-a", Owner: "ann", Digest: "d", Bytes: 1, Unpacked: 2, DiffID: "e", StoredDigest: "f", TarBytes: 3, Changes: true, Holes: 4, NeedsHoles: true, Layers: []string{"g"}, Platform: "linux/arm64"}},
 		state.NameImage{ImageName: state.ImageName{Owner: "ann", Name: "n", Digest: "d", CreatedBy: "k", Task: "t"}}, state.RemoveImage{Owner: "ann", Name: "n"},

@@ -203,10 +203,11 @@ paths:
       description: |
         The task's program gets its stop signal, and is killed if it still runs after `timeouts.grace`. A second call
         with another `grace` can only shorten the time that the program has left. Cancelling a finished task changes
-        nothing and returns 200 with the task. A paused sandbox ends at once.
+        nothing and returns 200 with the task. A paused sandbox ends at once, unless you pass `keep`.
         If a backup keeps the space in the object store, the header `X-ECS-Notice` says for how long.
       parameters:
         - {name: grace, in: query, description: 'How long the program may run after its stop signal, at most 1h. This value replaces the task''s `timeouts.grace`. 0s kills the program at once. Whatever the value, the program is killed at the latest when the task''s `timeouts.run` and `timeouts.grace` are over.', schema: {$ref: '#/components/schemas/Duration'}}
+        - {name: keep, in: query, description: 'For the clean-up of a client. `paused` keeps a sandbox that is paused for any cause, is being paused, or has not started since its resume. `resumed` also keeps one that runs again after a requested pause. A resumed sandbox that is kept is paused again. If the sandbox was kept, the response comes at once, and its task is neither finished nor `stopping`.', schema: {enum: [paused, resumed]}}
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/maxInline'
         - $ref: '#/components/parameters/cid'
@@ -1393,7 +1394,7 @@ paths:
       tags: [batches]
       operationId: getBatch
       summary: Get or wait for a batch
-      description: Returns the batch, with the number of its items in each state. With `wait`, the response comes when the batch has finished, or when the time in `wait` is over. In this call, `id` may also be a name, which stands for the first batch of the newest run of that name. The other calls need that batch's id.
+      description: Returns the batch, with the number of its items in each state. With `wait`, the response comes when the batch has finished, or when the time in `wait` is over. In this call, `id` may also be a name, which stands for the first batch of the newest run of that name. The name of a schedule stands only for that schedule's runs. The other calls need that batch's id.
       parameters:
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/cid'
@@ -1661,6 +1662,8 @@ paths:
         batch, send `application/x-ndjson` with a `ScheduleRequest` on the first line and a `BatchItem` on each following
         line. The limits of `POST /v2/batches` apply.
 
+        Replacing the schedule of another key needs `replace`. This is checked again when the last file has arrived.
+
         A schedule that is replaced keeps its last runs, and stays paused if it was. If the request has `await_files` or
         `item_files`, send the files as for a batch whose id is the response's `upload`. The earlier schedule stays in
         force until the last file has arrived.
@@ -1685,7 +1688,7 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of the key''s quotas or the allowed registries forbid the task (`forbidden`). The field `detail` gives the reason.'}
         '404': {$ref: '#/components/responses/Problem', description: 'The caller has no stored image (`no_image`) or no stored secret (`no_secret`) of a name that the request uses.'}
         '408': {$ref: '#/components/responses/TooSlow'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The owner''s schedules have reached their limit (`too_many`), another request has just replaced the schedule (`stale`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Another key has a schedule of this name (`schedule_exists`), the owner''s schedules have reached their limit (`too_many`), another request has just replaced the schedule (`stale`), or an upgrade is not finalized (`upgrade_pending`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Unschedulable'}
@@ -1786,7 +1789,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The schedule''s key was revoked or has expired, a quota forbids the run, or the cluster is a restored copy (`forbidden`).'}
         '404': {$ref: '#/components/responses/Problem', description: 'There is no such schedule (`not_found`), or its image (`no_image`) or one of its secrets (`no_secret`) was removed.'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The run would overlap with an unfinished batch of the same name (`stale`), or the `Idempotency-Key` was used for another batch (`key_conflict`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The run would overlap with an unfinished run or retry (`stale`), or the `Idempotency-Key` was used for another batch (`key_conflict`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -4646,7 +4649,7 @@ components:
         rate: {type: number, minimum: 0.00001, maximum: 1000000, description: 'How many items may start per second, including later attempts. By default there is no limit. Starts are spaced evenly, and unused time is not saved up for a burst. Starts on an overloaded node are less even.'}
         halt: {$ref: '#/components/schemas/BatchHalt'}
         item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
-        name: {type: string, pattern: '^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$', description: 'Makes the batch the newest run of this name, which `GET /v2/batches/{id}` then finds. The keys of a team share their names.'}
+        name: {type: string, pattern: '^[A-Za-z1-9][A-Za-z0-9_.-]{0,127}$', description: 'Makes the batch the newest run of this name, which `GET /v2/batches/{id}` then finds, unless a schedule has the name. The keys of a team share their names.'}
         allow_empty: {type: boolean, description: 'Accepts a batch without items, which finishes at once and takes no files. A batch with a `name` may always be empty.'}
         item_pattern: {$ref: '#/components/schemas/ItemPattern'}
         columns: {type: array, items: {type: string}, description: 'The header of the table that the items were made from, with a name for each cell of an item''s `row`. The columns are ignored when requests with the same `Idempotency-Key` are compared.'}
@@ -4740,6 +4743,7 @@ components:
         columns: {type: array, items: {type: string}, description: 'The `columns` with which the batch was submitted. Lists of batches omit this field.'}
         scheduled: {type: boolean, description: 'The schedule with the batch''s name has started the batch'}
         catch_up_at: {type: string, format: date-time, description: 'The earlier time for which somebody has started this run of a schedule, or the run that it retries'}
+        ambiguous_because: {type: string, description: 'Lists the batches that you may have meant, if another batch of this name is unfinished, or if the name hides one of your own. Do not change, retry or delete the batch then without asking for an id. The field is set only if you asked for the batch by its name.'}
         outdated_because: {type: string, description: 'Says that the results are older than you may expect, because the schedule has not started a run that was due after this batch had finished. The field is set only if you asked for the batch by its name.'}
         waiting_because: {type: string, description: 'Why the next item is waiting. The field is set only while no item is running, or while the batch is paused.'}
         limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns this field.'}
@@ -4929,7 +4933,8 @@ components:
       properties:
         cron: {type: string, description: 'When the schedule runs: minute, hour, day of the month, month and day of the week, as in `0 3 * * *`. The words `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` work too.'}
         time_zone: {type: string, default: UTC, description: 'The time zone of `cron`, such as `Europe/Berlin`. If you give it, the programs run in it too, unless the task sets `TZ`.'}
-        overlap: {type: boolean, description: 'Starts a run even while a batch with the schedule''s name is unfinished. By default, that run is skipped.'}
+        overlap: {type: boolean, description: 'Starts a run even while an earlier run or its retry is unfinished. By default, that run is skipped.'}
+        replace: {type: boolean, description: 'Replaces the schedule of this name even if it runs with another key of your team'}
         task: {$ref: '#/components/schemas/TaskRequest', description: 'The task, with the same restrictions as in a batch. Its `retention` is 7 days by default.'}
         webhook: {$ref: '#/components/schemas/Webhook', description: 'The webhook that the cluster calls when a run has finished, was skipped or could not start'}
         name: {type: string, description: 'If present, it must equal the name in the path'}

@@ -204,10 +204,11 @@ func TestMCPCallsEveryTool(t *testing.T) {
 	a.refused("run_command", toolArgs{"sandbox": box, "command": "true"}, "lost all changes since") // the assistant is told too
 	a.run(box, "true")
 
-	a.call("close_sandbox", toolArgs{"sandbox": box})
-	if got := c.Await(t, box, time.Minute); got.Outcome != api.OutcomeCancelled {
-		t.Errorf("the closed sandbox has ended as %s", got.Outcome)
+	if got := a.call("close_sandbox", toolArgs{"sandbox": box}); !strings.Contains(got.Note, "keeps its files") {
+		t.Errorf("closing a sandbox that the user has paused gives %+v", got)
 	}
+	harness.Within(t, time.Minute, "the sandbox is paused again", func() bool { return c.Task(0, box).Paused != nil })
+	c.Ecsctl("kill", box)
 	listed := 0
 	for tool, err := range a.Tools(t.Context(), nil) {
 		if listed++; err != nil || !slices.Contains(a.called, tool.Name) {
@@ -288,6 +289,28 @@ func TestMCPEndsWhatItHasStarted(t *testing.T) {
 				t.Errorf("the sandbox has ended as %s", got.Outcome)
 			}
 		})
+	}
+}
+
+func TestMCPLeavesAPausedSandboxWhenItEnds(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	a := c.assistant(t)
+	closed, box := a.open(), a.open()
+	defer c.Ecsctl("kill", box)
+	a.call("close_sandbox", toolArgs{"sandbox": closed})
+	if got := c.Await(t, closed, time.Minute); got.Outcome != api.OutcomeCancelled {
+		t.Errorf("the closed sandbox has ended as %s", got.Outcome)
+	}
+	if _, stderr, status := c.Ecsctl("pause", box); status != 0 {
+		t.Fatal(stderr)
+	}
+	a.stderr = "ecsctl kill " + box
+	if err := a.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Task(0, box); got.Paused == nil {
+		t.Errorf("the sandbox is %s", got.Status())
 	}
 }
 

@@ -41,7 +41,7 @@ func (c *cluster) openBox(t *testing.T, req api.TaskRequest, options ...api.Opti
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		if err := b.Close(ctx); err != nil {
+		if err := b.Kill(ctx); err != nil {
 			t.Errorf("close the sandbox: %v", err)
 		}
 	})

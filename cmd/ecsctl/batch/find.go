@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
@@ -64,8 +65,21 @@ func takesBatch(e *cli.Env, c *cobra.Command) finder {
 	}
 }
 
+// changesBatch is takesBatch for a command that changes, retries or deletes a batch. It refuses a name by which the
+// caller may mean another batch.
+func changesBatch(e *cli.Env, c *cobra.Command) finder {
+	find := takesBatch(e, c)
+	return func(ctx context.Context, client *api.Client, args []string) (selection, error) {
+		found, err := find(ctx, client, args)
+		if err == nil && found.first().AmbiguousBecause != "" {
+			return selection{}, errors.New(found.first().AmbiguousBecause)
+		}
+		return found, err
+	}
+}
+
 func isColleagues(b *api.Batch, client *api.Client) bool {
-	return b.SubmittedBy != "" && b.SubmittedBy != client.KeyID()
+	return b.SubmittedBy != "" && !access.SameHolder(b.SubmittedBy, client.KeyID())
 }
 
 // origin says which batch a command has taken.
@@ -107,9 +121,6 @@ func findByName(ctx context.Context, e *cli.Env, client *api.Client, name string
 	s := selection{found, true}
 	if e.Say("%s is %s", name, origin(first, client)); len(found) > 1 {
 		e.Say("its last retry is %s", origin(s.last(), client))
-	}
-	if first.Warning != "" {
-		e.Say("warning: %s", cli.Printable(first.Warning))
 	}
 	return s, nil
 }

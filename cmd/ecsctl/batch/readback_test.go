@@ -48,20 +48,47 @@ func TestReplacingAScheduleSaysWhoseItWas(t *testing.T) {
 	w := newTeam(t)
 	_, stderr := w.ecsctl(0, "a", "batch run --name prices --schedule @yearly old crawl")
 	lacks(t, stderr, "replaces", "warning")
-	_, stderr = w.ecsctl(0, "a", "batch run --api-key bob --name prices --schedule @daily new")
+	_, stderr = w.ecsctl(1, "a", "batch run --api-key bob --name prices --schedule @daily new")
+	mentions(t, stderr, "the key ada", "was not changed", "--replace")
+	w.ecsctl(2, "a", "batch run --api-key bob --name prices --replace new")
+	_, stderr = w.ecsctl(0, "a", "batch run --api-key bob --name prices --schedule @daily --replace new")
 	mentions(t, stderr, "it replaces the schedule of the key ada", `"@yearly" in UTC`, "old:latest crawl {}")
 }
 
-func TestATrialWithTheNameOfAScheduleGetsWarnings(t *testing.T) {
+func TestATrialIsNotTheResultOfASchedule(t *testing.T) {
 	w := newTeam(t)
-	const warning = "warning: the schedule prices has not started this batch"
+	w.prints("earlier\n", "earlier", "batch run --name prices i")
 	w.ecsctl(0, "night", "batch run --name prices --schedule @yearly i")
-	mentions(t, w.prints("trial\n", "trial", "batch run --name prices i"), warning)
-	mentions(t, w.prints("trial\n", "", "batch results prices"), warning)
-	_, stderr := w.ecsctl(0, "", "batch show prices")
-	mentions(t, stderr, warning)
+	_, stderr := w.ecsctl(1, "", "batch results prices")
+	mentions(t, stderr, "has not run yet", "give its ID")
 	w.ecsctl(0, "", "schedules start prices")
-	lacks(t, w.prints("night\n", "", "batch results prices"), "warning")
+	w.prints("night\n", "", "batch results prices")
+	mentions(t, w.prints("trial\n", "trial", "batch run --name prices i"), "stands for the runs of its schedule")
+	w.prints("night\n", "", "batch results prices")
+	_, stderr = w.ecsctl(1, "", "batch rm prices")
+	mentions(t, stderr, "several batches")
+	w.ecsctl(0, "", "schedules rm prices")
+	w.prints("night\n", "", "batch results prices")
+	w.prints("later\n", "later", "batch run --name prices i")
+	w.prints("later\n", "", "batch results prices")
+}
+
+func TestANameDoesNotChangeOneOfSeveralBatches(t *testing.T) {
+	w := newTeam(t)
+	slow := func(key string) string {
+		id, _ := w.ecsctl(0, "a\nb\nc", "batch run -d --rate 1/h --name prices --api-key "+key+" i")
+		w.ecsctl(0, "", "batch pause "+id)
+		return strings.TrimSpace(id)
+	}
+	adas, bobs := slow("ada"), slow("bob")
+	for range 2 { // the second time, only bob's batch is unfinished
+		for _, command := range []string{"cancel", "rm", "pause", "resume", "retry", "update --parallel 1"} {
+			_, stderr := w.ecsctl(1, "", "batch "+command+" prices")
+			mentions(t, stderr, adas, bobs+" of the key bob")
+		}
+		w.ecsctl(0, "", "batch cancel "+adas)
+	}
+	w.ecsctl(0, "", "batch cancel --api-key bob prices")
 }
 
 func TestARetryWithChangesLeavesItsScheduleUnchanged(t *testing.T) {

@@ -23,7 +23,7 @@ stored bytes and their idempotency keys. A NAME stands for its newest run with a
 An ID stands for one batch, whose retries remain.`,
 		Example: "  ecsctl batch rm 01j8zk5m7q\n  ecsctl batch rm --last",
 	}
-	find := takesBatch(e, c)
+	find := changesBatch(e, c)
 	checkOne := c.Args
 	c.Args = func(c *cobra.Command, args []string) error {
 		for _, one := range oneByOne(args) {

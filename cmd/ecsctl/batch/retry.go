@@ -27,7 +27,7 @@ leave out stays as it was. Afterwards, ecsctl batch results with the NAME or wit
 prints the output of all items once, in the order of the input.`,
 		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry prices --file job.sh:/job.sh --memory 1g\n  ecsctl batch retry --last --image my/report:8 --timeout 1h",
 	}
-	find, how := takesBatch(e, c), declarePrinting(c.Flags())
+	find, how := changesBatch(e, c), declarePrinting(c.Flags())
 	how.declareCopies(c.Flags())
 	detach := c.Flags().BoolP("detach", "d", false, "print the new batch's id and exit")
 	key := c.Flags().String("key", "", "idempotency `KEY`: a repeated command with it continues the same new batch")

@@ -9,7 +9,7 @@ import (
 
 // schedule stores the batch as a schedule, instead of starting it.
 func (r *runner) schedule(ctx context.Context, client *api.Client, p *plan, request api.BatchRequest) error {
-	timed := api.ScheduleRequest{Timing: r.template.Schedule().Timing, BatchRequest: request}
+	timed := r.template.Schedule().Request(request)
 	timed.ItemPattern = p.itemPattern()
 	stored, err := client.ScheduleBatch(ctx, timed, p.items(p.labelledItem))
 	if isTooOldFor(err, "item_pattern") {

@@ -205,10 +205,11 @@ func cancelCommand(e *cli.Env) *cobra.Command {
 		Long: `Cancel the items of a batch that have not ended, and wait until the batch has finished.
 Running programs get their stop signal, and are killed after their --stop-timeout. The
 results so far remain, and ecsctl batch retry runs the cancelled items later.
-A NAME stands for its newest run with all retries.`,
+A NAME stands for its newest run with all retries. It is refused while another batch of
+that name is unfinished.`,
 		Example: "  ecsctl batch cancel 01j8zk5m7q\n  ecsctl batch cancel --last",
 	}
-	find := takesBatch(e, c)
+	find := changesBatch(e, c)
 	detach := c.Flags().BoolP("detach", "d", false, "do not wait until the running programs have ended")
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Batch, error) {
 		found, err := find(ctx, client, args)

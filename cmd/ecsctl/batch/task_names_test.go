@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -46,12 +47,12 @@ func TestTheResultOfACatchUpNamesItsTime(t *testing.T) {
 	mentions(t, w.prints("old\n", "", "batch results report"), "for 2020-01-01")
 }
 
-func TestTheLogOfATrialWithTheNameOfAScheduleGetsAWarning(t *testing.T) {
+func TestATrialIsNotTheLogOfASchedule(t *testing.T) {
 	w := newTeam(t)
 	w.runReport(0, "night", "")
 	lacks(t, w.prints("night\n", "", "tasks logs report"), "warning")
 	w.asAda(http.MethodPost, "/v2/tasks?wait=10s", `{"image":"i","command":["trial"],"labels":{"name":"report"}}`)
-	mentions(t, w.prints("trial\n", "", "tasks logs report"), "warning: the schedule report has not started this task")
+	mentions(t, w.prints("night\n", "", "tasks logs report"), "stands for the newest run of its schedule")
 }
 
 func TestTheLogOfANameStaysOutdatedWithoutItsSchedule(t *testing.T) {
@@ -60,4 +61,17 @@ func TestTheLogOfANameStaysOutdatedWithoutItsSchedule(t *testing.T) {
 	w.Apply(state.ChangeSchedule{Owner: "team:data", Name: "report", Remove: true, MissedAt: time.Now().Add(time.Hour)})
 	_, stderr := w.ecsctl(1, "", "tasks logs report")
 	mentions(t, stderr, "outdated", id+"-000000")
+}
+
+func TestATaskNameStandsForATeamMatesTaskOnlyIfYouHaveNone(t *testing.T) {
+	w := newTeam(t)
+	const job = `{"image":"i","command":["%s"],"labels":{"name":"job"}}`
+	w.asAda(http.MethodPost, "/v2/tasks?wait=10s", fmt.Sprintf(job, "ada"))
+	w.prints("ada\n", "", "tasks logs --api-key bob job")
+	w.Do(http.MethodPost, "/v2/tasks?wait=10s", fmt.Sprintf(job, "bob"), "Authorization", "Basic Ym9iOnM=")
+	w.prints("bob\n", "", "tasks logs --api-key bob job")
+	for _, command := range []string{"logs", "rm", "cancel"} {
+		_, stderr := w.ecsctl(1, "", "tasks "+command+" job")
+		mentions(t, stderr, "both you and another key", "ada", "bob")
+	}
 }

@@ -62,7 +62,7 @@ func resumeCommand(e *cli.Env) *cobra.Command {
 
 // updating makes the command c send change to each unfinished batch that its argument names, and returns c.
 func updating(e *cli.Env, c *cobra.Command, change *api.BatchUpdate) *cobra.Command {
-	find := takesBatch(e, c)
+	find := changesBatch(e, c)
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (b *api.Batch, _ error) {
 		found, err := find(ctx, client, args)
 		if err != nil {

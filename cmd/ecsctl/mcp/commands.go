@@ -64,7 +64,7 @@ func (s *commands) start(box *sandbox, r api.ExecRequest, fresh bool) *command {
 		switch {
 		case s.serving.Err() != nil: // all sandboxes are about to be closed
 		case fresh:
-			_ = s.boxes.close(ctx, box.ID()) // if that fails, the end of the server or its deadline ends it
+			_, _ = s.boxes.close(ctx, box.ID()) // if that fails, the end of the server or its deadline ends it
 		case ctx.Err() != nil && box.started():
 			ctx, cancel := context.WithTimeout(s.serving, cleanUpWithin)
 			defer cancel()

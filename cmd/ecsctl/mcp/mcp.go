@@ -92,7 +92,11 @@ func Command(e *cli.Env) *cobra.Command {
 		if ctx.Err() != nil || errors.Is(err, io.EOF) {
 			err = nil
 		}
-		return errors.Join(err, boxes.closeAll(ctx))
+		kept, errClose := boxes.closeAll(ctx)
+		for _, id := range kept {
+			e.Say("%s", keptNote(id))
+		}
+		return errors.Join(err, errClose)
 	})
 }
 

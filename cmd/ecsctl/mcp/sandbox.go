@@ -149,13 +149,23 @@ func (b *sandbox) prepare(ctx context.Context, need time.Duration) error {
 	return err
 }
 
-func (b *sandbox) end(ctx context.Context) error {
+// end ends the sandbox, unless it is paused or its user has ever paused it. It reports whether the sandbox was kept.
+func (b *sandbox) end(ctx context.Context) (kept bool, _ error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWithin)
 	defer cancel()
-	if err := b.Close(ctx); err != nil && !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
-		return fmt.Errorf("the sandbox %s continues until its deadline, because it could not be closed: %w", b.ID(), err)
+	t, err := b.client.CleanUp(ctx, b.ID(), api.KeepResumed)
+	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+		return false, nil
 	}
-	return nil
+	if err != nil {
+		return false, fmt.Errorf("the sandbox %s continues until its deadline, because it could not be closed: %w", b.ID(), err)
+	}
+	return !t.Finished() && t.Stopping == "", nil
+}
+
+// keptNote says why a sandbox has not ended.
+func keptNote(id string) string {
+	return fmt.Sprintf("the sandbox %s was paused, so it keeps its files until it expires or the user runs `ecsctl kill %[1]s`", id)
 }
 
 // extend moves the deadline so that the sandbox lives at least for the duration need and then for the idle timeout,

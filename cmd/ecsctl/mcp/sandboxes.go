@@ -128,7 +128,8 @@ func (s *sandboxes) place(ctx context.Context, r api.TaskRequest) (*sandbox, err
 		return nil, err
 	}
 	if err := box.awaitNode(ctx); err != nil {
-		return nil, errors.Join(err, box.end(ctx))
+		_, errEnd := box.end(ctx)
+		return nil, errors.Join(err, errEnd)
 	}
 	return box, nil
 }
@@ -173,29 +174,33 @@ func (s *sandboxes) forget(id string) {
 	delete(s.byID, id)
 }
 
-// close ends a sandbox, even if ctx has ended.
-func (s *sandboxes) close(ctx context.Context, id string) error {
+// close calls sandbox.end and forgets the sandbox, even if ctx has ended.
+func (s *sandboxes) close(ctx context.Context, id string) (kept bool, _ error) {
 	box, err := s.find(id)
 	if err != nil {
-		return err
+		return false, err
 	}
-	if err := box.end(ctx); err != nil {
-		return err
+	if kept, err = box.end(ctx); err == nil {
+		s.forget(id)
 	}
-	s.forget(id)
-	return nil
+	return kept, err
 }
 
-// closeAll ends all sandboxes, even if ctx has ended.
-func (s *sandboxes) closeAll(ctx context.Context) error {
+// closeAll calls sandbox.end for all sandboxes, even if ctx has ended. It returns the ids of those that were kept.
+func (s *sandboxes) closeAll(ctx context.Context) (keptIDs []string, _ error) {
 	s.mu.Lock()
 	all := slices.Collect(maps.Values(s.byID))
 	s.mu.Unlock()
-	failures := make([]error, len(all))
+	kept, failures := make([]bool, len(all)), make([]error, len(all))
 	var closing sync.WaitGroup
 	for i, box := range all {
-		closing.Go(func() { failures[i] = box.end(ctx) })
+		closing.Go(func() { kept[i], failures[i] = box.end(ctx) })
 	}
 	closing.Wait()
-	return errors.Join(failures...)
+	for i, box := range all {
+		if kept[i] {
+			keptIDs = append(keptIDs, box.ID())
+		}
+	}
+	return keptIDs, errors.Join(failures...)
 }

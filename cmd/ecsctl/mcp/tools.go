@@ -69,7 +69,7 @@ func (t tools) addTo(s *sdk.Server) {
 	add(s, t, t.resume, &sdk.Tool{Name: "resume_sandbox", Annotations: &sdk.ToolAnnotations{DestructiveHint: &no, IdempotentHint: true, OpenWorldHint: &no},
 		Description: "Continue a sandbox that another tool has reported as paused. The sandbox gets its saved files, but none of its earlier processes."})
 	add(s, t, t.close, &sdk.Tool{Name: "close_sandbox", Annotations: overwrites,
-		Description: "End a sandbox, with all its processes and files."})
+		Description: "End a sandbox, with all its processes and files. One that is paused, or that the user has paused before, keeps its files for the user."})
 	add(s, t, t.read, &sdk.Tool{Name: "read_file", Annotations: reads,
 		Description: fmt.Sprintf("Read up to %d KiB of a file in a sandbox. If the file has more, call this tool again with next_offset as the offset.", mostRead>>10)})
 	add(s, t, t.write, &sdk.Tool{Name: "write_file", Annotations: overwrites,
@@ -171,11 +171,22 @@ func (t tools) open(ctx context.Context, in container) (out openOutput, err erro
 	case errors.Is(err, errStarting), errors.Is(err, context.DeadlineExceeded):
 		out.Note = errStarting.Error() + "; use it anyway, because calls wait for it"
 	case err != nil:
-		return out, errors.Join(err, t.boxes.close(ctx, box.ID()))
+		_, errClose := t.boxes.close(ctx, box.ID())
+		return out, errors.Join(err, errClose)
 	}
 	return out, nil
 }
 
-func (t tools) close(ctx context.Context, in sandboxID) (sandboxID, error) {
-	return in, t.boxes.close(ctx, in.Sandbox)
+type closeOutput struct {
+	sandboxID
+	Note string `json:"note,omitempty"`
+}
+
+func (t tools) close(ctx context.Context, in sandboxID) (closeOutput, error) {
+	out := closeOutput{sandboxID: in}
+	kept, err := t.boxes.close(ctx, in.Sandbox)
+	if kept {
+		out.Note = keptNote(in.Sandbox)
+	}
+	return out, err
 }

@@ -53,7 +53,7 @@ command has closed its input. If stdin has input for such a task, the command sa
 and exits with 125 instead of 0. With --no-stdin it does not look at stdin.`,
 		Example: "  ecsctl attach 01j8zk5m7q",
 	}
-	find := tasks.TakesTasks(e, c, true)
+	find := tasks.TakesTasks(e, c, tasks.ToUse, true)
 	noStdin := c.Flags().Bool("no-stdin", false, "show only the output")
 	allAttempts := c.Flags().Bool("all-attempts", false, output.AllAttemptsUsage)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {

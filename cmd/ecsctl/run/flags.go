@@ -68,7 +68,7 @@ func (o *options) table() []flag {
 		{"on-deadline", &r.OnDeadline, "/on_deadline", "with --idle, the `ACTION` at the deadline: end (default), or pause, which keeps the files and ends the processes"},
 		{"auto-resume", &r.AutoResume, "/auto_resume", "with --idle, let exec, cp, top and forward resume the task if it is paused; --on-deadline pause then waits while the task is in use"},
 		{"save-every", &o.saveEvery, "/save_every", "with --idle, save the changed files every `DURATION`, so that they outlive the machine; 0: never (default: 5m with --on-deadline pause)"},
-		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
+		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id unless several unfinished tasks have it"},
 		{"label l", &o.labels, "/labels", "`NAME=value` for finding the task"},
 		{"key", &o.key, "", "idempotency `KEY`: a repeated request with it does not create a second task"},
 		{"webhook", &o.webhook, "/webhook", cli.WebhookUsage},

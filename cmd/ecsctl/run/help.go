@@ -23,7 +23,7 @@ var taskGroups = []FlagGroup{
 	{"Resource Flags", "gpus cpu-reservation memory-reservation allow-oom-kills disk shm-size pids-limit ulimit"},
 	{"Retry Flags", "retry-program retry-on backoff halt retry at-most-once all-attempts key"},
 	{"Timeout Flags", "total-timeout queue-timeout stop-timeout stop-signal lease"},
-	{"Schedule Flags", "schedule time-zone overlap"},
+	{"Schedule Flags", "schedule time-zone overlap replace"},
 	{"Placement Flags", "zone constraint spread priority"},
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/schedules"
-	"ecs/proto/api"
 )
 
 // Schedule returns the flags that store a schedule.
@@ -22,7 +21,7 @@ func (t *Template) scheduleTask(ctx context.Context, e *cli.Env, args []string) 
 	if err != nil {
 		return err
 	}
-	s, err := client.ScheduleTask(ctx, api.ScheduleRequest{Timing: t.Schedule().Timing, BatchRequest: request})
+	s, err := client.ScheduleTask(ctx, t.Schedule().Request(request))
 	if err != nil {
 		return ByFlags(schedules.Explain(err))
 	}

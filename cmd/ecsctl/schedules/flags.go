@@ -22,8 +22,9 @@ const cancelWithin = 5 * time.Second
 // Flags are the flags with which ecsctl run and ecsctl batch run store a schedule.
 type Flags struct {
 	api.Timing
-	set   *pflag.FlagSet
-	crons []string // the different values of --schedule
+	Replace bool
+	set     *pflag.FlagSet
+	crons   []string // the different values of --schedule
 }
 
 // cronValue is the value of --schedule.
@@ -42,9 +43,15 @@ func (v *cronValue) Set(cron string) error {
 func (f *Flags) Declare(set *pflag.FlagSet) {
 	f.set = set
 	set.Var((*cronValue)(f), "schedule",
-		"run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces the schedule of that name")
+		"run at the times of a `CRON` expression such as '0 3 * * *', instead of now; needs --name, and replaces your schedule of that name")
 	set.StringVar(&f.TimeZone, "time-zone", "", "`ZONE` of --schedule and of its programs, such as Europe/Berlin (default UTC)")
 	set.BoolVar(&f.Overlap, "overlap", false, "start a scheduled run even if the previous one has not finished, instead of skipping it")
+	set.BoolVar(&f.Replace, "replace", false, "let --schedule replace a schedule that runs with another key of your team")
+}
+
+// Request returns the request that stores a batch as the schedule.
+func (f *Flags) Request(batch api.BatchRequest) api.ScheduleRequest {
+	return api.ScheduleRequest{Timing: f.Timing, BatchRequest: batch, Replace: f.Replace}
 }
 
 // Given reports whether the command is to store a schedule.
@@ -53,6 +60,9 @@ func (f *Flags) Given() bool { return f.set.Changed("schedule") }
 // Check refuses a bad expression or zone, and the command's other flags if a schedule cannot honour them.
 func (f *Flags) Check() error {
 	if !f.Given() {
+		if f.Replace {
+			return errors.New("--replace needs --schedule, because it replaces only schedules")
+		}
 		if f.set.Changed("time-zone") || f.Overlap {
 			return errors.New("--time-zone and --overlap need --schedule, as in --schedule '0 3 * * *'")
 		}
@@ -95,7 +105,11 @@ func Complete(ctx context.Context, e *cli.Env, client *api.Client, s *api.Schedu
 	}
 	replaced := s.Replaced
 	if s.Upload != "" {
-		if err := upload(ctx, client, s.Upload, send); err != nil {
+		err = upload(ctx, client, s.Upload, send)
+		if errors.Is(err, &api.Problem{Code: api.CodeScheduleExists}) { // a team-mate was faster
+			return err
+		}
+		if err != nil {
 			return fmt.Errorf("the files of schedule %s can't be sent, so repeat this command; any earlier schedule of that name stays until they have arrived: %w", s.Name, err)
 		}
 		if s, err = client.Schedule(ctx, api.ScheduleRef{Name: s.Name}); err != nil {

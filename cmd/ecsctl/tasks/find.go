@@ -28,7 +28,7 @@ type Finder func(ctx context.Context, client *api.Client, args []string) ([]stri
 
 // TakesTasks makes a command take tasks as arguments: by id, by the unique beginning of one,
 // by the name that run --name gave, or with --last the newest.
-func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
+func TakesTasks(e *cli.Env, c *cobra.Command, purpose Purpose, onlyOne bool) Finder {
 	last := c.Flags().Bool("last", false, "the latest task that your key has started, not counting schedules, instead of an id")
 	c.Args = func(c *cobra.Command, args []string) error {
 		switch {
@@ -57,7 +57,7 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 			return []string{t.ID}, nil
 		}
 		for _, ref := range refs {
-			id, err := Find(ctx, e.Console, client, ref)
+			id, err := find(ctx, e.Console, client, ref, purpose)
 			if err != nil {
 				return nil, err
 			}
@@ -71,8 +71,8 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 func findLast(ctx context.Context, client *api.Client) (*api.Task, error) {
 	var lookupErr error
 	scheduled := map[string]bool{"": false} // by batch
-	isOwn := func(t *api.Task) bool {
-		if t.SubmittedBy != "" && t.SubmittedBy != client.KeyID() {
+	counts := func(t *api.Task) bool {
+		if !isOwn(t, client) {
 			return false
 		}
 		if _, known := scheduled[t.Batch]; !known {
@@ -86,8 +86,8 @@ func findLast(ctx context.Context, client *api.Client) (*api.Task, error) {
 	}
 	q := taskQuery{ListOptions: api.ListOptions{Limit: 1}}
 	newest, err := q.list(ctx, client)
-	if err == nil && len(newest.Tasks) > 0 && !isOwn(&newest.Tasks[0]) { // only a search needs whole pages
-		q.keep = isOwn
+	if err == nil && len(newest.Tasks) > 0 && !counts(&newest.Tasks[0]) { // only a search needs whole pages
+		q.keep = counts
 		newest, err = q.list(ctx, client)
 	}
 	if err := errors.Join(err, lookupErr); err != nil {
@@ -101,8 +101,8 @@ func findLast(ctx context.Context, client *api.Client) (*api.Task, error) {
 
 // takesGroups is TakesTasks for a command that also takes all tasks with some labels, newest
 // first. states limits them, and which describes them. A group may be empty.
-func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) Finder {
-	byRef := TakesTasks(e, c, false)
+func takesGroups(e *cli.Env, c *cobra.Command, purpose Purpose, which string, states []string) Finder {
+	byRef := TakesTasks(e, c, purpose, false)
 	checkRefs := c.Args
 	labels := c.Flags().StringArrayP("label", "l", nil, which+" with the label `NAME` or NAME=value, instead of ids; if repeated, with all of them")
 	c.Args = func(c *cobra.Command, args []string) error {
@@ -129,9 +129,14 @@ func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) Fi
 	}
 }
 
-// Find returns the id of a task. It tries ref as an id, then as a name, then as the beginning
-// of an id. If nothing is found it returns ref, so that the next request reports the error.
+// Find returns the id of a task that a command enters, changes or ends.
 func Find(ctx context.Context, console *cli.Console, client *api.Client, ref string) (string, error) {
+	return find(ctx, console, client, ref, ToUse)
+}
+
+// find returns the id of a task. It tries ref as an id, then as a name, then as the beginning
+// of an id. If nothing is found it returns ref, so that the next request reports the error.
+func find(ctx context.Context, console *cli.Console, client *api.Client, ref string, purpose Purpose) (string, error) {
 	if ref == "" {
 		return "", cli.Usagef("a task's id is empty")
 	}
@@ -140,28 +145,32 @@ func Find(ctx context.Context, console *cli.Console, client *api.Client, ref str
 			return ref, err
 		}
 	}
-	found, err := taskQuery{ListOptions: api.ListOptions{Labels: []string{api.NameLabel + "=" + ref}, Limit: 1}}.list(ctx, client)
-	if beginning := strings.ToLower(ref); err == nil && len(found.Tasks) == 0 && idBeginning().MatchString(beginning) {
-		found, err = taskQuery{
-			ListOptions: api.ListOptions{Limit: 2},
-			keep:        func(t *api.Task) bool { return strings.HasPrefix(t.ID, beginning) },
-			// Ids begin with the time, and the newest tasks are listed first. The id of an item has the
-			// time of its batch, which may be much earlier than the task.
-			enough: func(t *api.Task) bool { return t.Batch == "" && t.ID < beginning },
-		}.list(ctx, client)
+	if id, err := findByName(ctx, console, client, ref, purpose); id != "" || err != nil {
+		return id, err
 	}
+	beginning := strings.ToLower(ref)
+	if !idBeginning().MatchString(beginning) {
+		return ref, nil
+	}
+	found, err := taskQuery{
+		ListOptions: api.ListOptions{Limit: 2},
+		keep:        func(t *api.Task) bool { return strings.HasPrefix(t.ID, beginning) },
+		// Ids begin with the time, and the newest tasks are listed first. The id of an item has the
+		// time of its batch, which may be much earlier than the task.
+		enough: func(t *api.Task) bool { return t.Batch == "" && t.ID < beginning },
+	}.list(ctx, client)
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("look for task %s: %w", ref, err)
 	case len(found.Tasks) == 0:
 		return ref, nil
-	case len(found.Tasks) > 1 && found.Tasks[0].Batch == found.Tasks[1].Batch && strings.HasPrefix(found.Tasks[0].Batch, strings.ToLower(ref)):
+	case len(found.Tasks) > 1 && found.Tasks[0].Batch == found.Tasks[1].Batch && strings.HasPrefix(found.Tasks[0].Batch, beginning):
 		return "", cli.Usagef("%s is a batch: use `ecsctl batch show %s` or `ecsctl batch results %[2]s`, or name the task of one item, such as %s",
 			ref, found.Tasks[0].Batch, found.Tasks[0].ID)
 	case len(found.Tasks) > 1:
 		return "", cli.Usagef("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
 	}
-	return taskOfName(ctx, console, client, ref, &found.Tasks[0])
+	return found.Tasks[0].ID, nil
 }
 
 // Completion in a shell offers up to maxOffered tasks, as many as are found within offerWithin.

@@ -25,7 +25,7 @@ func tasksLogs(e *cli.Env) *cobra.Command {
 			"can't be reached, the command prints the rest, says what is missing, and exits with 1.\n\n" +
 			"With --follow, a retried task's stdout is handled as by ecsctl run.",
 		Example: "  ecsctl tasks logs --follow 01j8zk5m7q\n  ecsctl tasks logs --attempt 1 01j8zk5m7q"}
-	find := TakesTasks(e, c, true)
+	find := TakesTasks(e, c, ForResult, true)
 	c.Flags().BoolVarP(&o.Follow, "follow", "f", false, "follow the output until the task has finished")
 	c.Flags().StringVar(&o.Stream, "stream", "", "only `STREAM`: stdout or stderr")
 	c.Flags().IntVarP(&o.Lines, "tail", "n", output.AllLines, "only the last `N` lines of each stream; -1: all")

@@ -23,7 +23,7 @@ A paused sandbox keeps its id and its name, and ecsctl resume continues it on an
 It expires after 30 days (run --paused-timeout), and its files are deleted then. This
 command prints that time. If the files can't be saved, the sandbox keeps running.`,
 		Example: "  ecsctl pause box\n  ecsctl pause --label job=nightly"}
-	find := takesGroups(e, c, "all unfinished tasks", unfinished)
+	find := takesGroups(e, c, ToUse, "all unfinished tasks", unfinished)
 	return withChange(e, c, find, "unfinished task", func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
 		e.Status("saving the files of task " + cli.Cell(id))
 		defer e.Status("")
@@ -41,7 +41,7 @@ A sandbox that can't start is paused again and keeps its files. That includes on
 has a start command that fails; --ignore-start lets you in to repair it. For a sandbox that
 runs already, this command can only make the deadline later.`,
 		Example: "  ecsctl resume box\n  ecsctl resume --deadline 8h box"}
-	find := takesGroups(e, c, "all paused sandboxes", []string{api.StatePaused})
+	find := takesGroups(e, c, ToUse, "all paused sandboxes", []string{api.StatePaused})
 	deadline := deadlineFlag(c, "`DURATION` from the new start until the deadline (default: that of run --total-timeout)")
 	ignoreStart := c.Flags().Bool("ignore-start", false, "do not wait for the start command of the sandbox's template, and let the sandbox run if that fails")
 	return withChange(e, c, find, "paused sandbox", func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
@@ -70,7 +70,7 @@ its name or its webhook. The original is not changed. The cluster needs an objec
 The command waits for the copies only if their template has a start command, and a copy in
 which that fails is cancelled. If only some copies remain, it prints their ids and exits with 1.`,
 		Example: "  ecsctl fork box\n  ecsctl fork --count 20 --deadline 10m box"}
-	find := TakesTasks(e, c, true)
+	find := TakesTasks(e, c, ToUse, true)
 	count := c.Flags().IntP("count", "n", 1, fmt.Sprintf("start `N` copies, at most %d", api.MaxForks))
 	deadline := deadlineFlag(c, "`DURATION` until the deadline of each copy (default: that of run --total-timeout)")
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {

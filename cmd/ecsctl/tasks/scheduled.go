@@ -9,21 +9,23 @@ import (
 	"ecs/proto/api"
 )
 
-// taskOfName returns the task that a name stands for. That is t, its newest task, unless it is the name of a schedule.
+// taskOfName returns the task that a name stands for. That is t, unless it is the name of a schedule.
 func taskOfName(ctx context.Context, console *cli.Console, client *api.Client, name string, t *api.Task) (string, error) {
 	switch {
-	case t.Spec.Labels[api.NameLabel] != name || api.CheckName(name) != nil:
+	case api.CheckName(name) != nil:
 		return t.ID, nil
 	case mayBeOfEarlierRun(ctx, client, name, t):
 		return taskOfNewestRun(ctx, client, name)
-	case t.State != api.StateFinished:
+	case t.Batch != "" && t.State != api.StateFinished:
 		return t.ID, nil
 	}
 	s, err := client.Schedule(ctx, api.ScheduleRef{Name: name}) // most names have none, and neither have earlier releases
 	isScheduled := err == nil && s.Spec.Labels[api.NameLabel] == name
 	if isScheduled && t.Batch == "" {
-		console.Say("warning: the schedule %s has not started this task, but the name stands for it until the "+
-			"schedule's next run; `ecsctl batch results %[1]s` prints the scheduled run", name)
+		if t.Finished() {
+			console.Say("%s stands for the newest run of its schedule, and not for the task %s", name, cli.Cell(t.ID))
+		}
+		return taskOfNewestRun(ctx, client, name)
 	}
 	if isScheduled && len(s.Runs) > 0 {
 		return t.ID, refuseOlder(t, name, s.Runs[0])

@@ -21,7 +21,7 @@ import (
 
 func tasksShow(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "show ID...", Short: "Show a task: its result, why it waits, and the durations of its steps", Example: "  ecsctl tasks show 01j8zk5m7q"}
-	json, find := cli.JSONFlag(c), TakesTasks(e, c, false)
+	json, find := cli.JSONFlag(c), TakesTasks(e, c, ForResult, false)
 	formatText := c.Flags().StringP("format", "f", "", formatUsage)
 	var format *taskFormat
 	c.PreRunE = func(*cobra.Command, []string) (err error) {

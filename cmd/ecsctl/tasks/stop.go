@@ -48,7 +48,7 @@ func Kill(e *cli.Env) *cobra.Command {
 
 // withStop completes a command that calls stop for each of its tasks.
 func withStop(e *cli.Env, c *cobra.Command, wait bool, stop changeFunc) *cobra.Command {
-	json, find := cli.JSONFlag(c), takesGroups(e, c, "all unfinished tasks", unfinished)
+	json, find := cli.JSONFlag(c), takesGroups(e, c, ToUse, "all unfinished tasks", unfinished)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		ids, err := find(ctx, client, args)
 		if err != nil {
@@ -122,7 +122,7 @@ func Wait(e *cli.Env) *cobra.Command {
 			"in which the tasks were submitted. Tasks submitted after the command has started are ignored.\n" +
 			"A paused sandbox has not finished.",
 		Example: "  ecsctl wait 01j8zk5m7q\n  ecsctl wait --label job=nightly"}
-	find := takesGroups(e, c, "all tasks", nil)
+	find := takesGroups(e, c, ForResult, "all tasks", nil)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		ids, err := find(ctx, client, args)
 		if err != nil {

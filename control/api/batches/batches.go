@@ -119,9 +119,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	h.explain(r.Context(), b, &v)
 	v.Webhook = h.webhookOf(r.Context(), b)
 	v.ItemPattern = h.Batches.PatternOf(b)
-	v.Warning = h.nameWarning(b)
 	if byName {
 		v.OutdatedBecause = h.Schedules.WhyOutdated(h.State.Snapshot(), r.Caller.Owner, b.Name, b)
+		v.AmbiguousBecause = whyAmbiguous(h.State.Snapshot(), b, r.Caller.Key, h.Now())
 	}
 	for _, retry := range batch.RetriesOf(h.State.Snapshot(), b) {
 		v.Retries = append(v.Retries, string(retry.ID()))

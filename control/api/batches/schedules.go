@@ -70,6 +70,10 @@ func (h *Schedules) put(w http.ResponseWriter, r *route.Request) error {
 	if h.State.Snapshot().LogVersion() < state.LogVersionReadBack && crontab.NeedsNewParser(head.Timing.Cron) {
 		return state.ErrLogVersionPending("a cron expression whose step leaves only one value")
 	}
+	// The state checks this again when the input is complete, but only once an upgrade is finalized.
+	if err := h.State.Snapshot().RefuseReplacement(r.Caller.Owner, r.Caller.Key, head.Timing); err != nil {
+		return err
+	}
 	h.Batches.Schedules.NoteLateRuns(r.Caller.Owner, head.Timing)
 	replaced := h.summary(r.Caller.Owner, head.Timing.Name)
 	r.Header.Del(api.HeaderIdempotencyKey) // repeating the request does no harm

@@ -135,9 +135,8 @@ func TestRunsHaveTheTimeZoneThatWasNamedSinceTheUpgrade(t *testing.T) {
 		run := w.Batch(w.Do(http.MethodPost, "/v2/schedules/a/start", ""))
 		w.Batch(w.Do(http.MethodPost, "/v2/batches/"+run.ID+"/cancel", ""))
 		retry := w.Batch(w.Do(http.MethodPost, "/v2/batches/"+run.ID+"/retry", ""))
-		trial := w.Batch(w.Do(http.MethodPost, "/v2/batches", `{"name":"a","task":{"image":"i"}}`))
 		w.Batch(w.Do(http.MethodPost, "/v2/batches/"+retry.ID+"/cancel", ""))
-		for _, id := range []string{run.ID, retry.ID, trial.ID} {
+		for _, id := range []string{run.ID, retry.ID} {
 			if got := w.Snapshot().Batch(task.ID(id)).TimeZone; got != want {
 				t.Errorf("got the zone %q, want %q", got, want)
 			}

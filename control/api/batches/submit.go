@@ -113,7 +113,7 @@ func (h *Resource) respondWithNew(w http.ResponseWriter, r *route.Request, b *st
 	r.Details = append(r.Details, slog.String("batch", string(b.ID())), slog.Int("items", b.Items))
 	w.Header().Set("Location", "/v2/batches/"+string(b.ID()))
 	v := codec.RenderBatch(b)
-	v.Warning = joinWarnings(append(warnings, h.Batches.Warning(b), h.nameWarning(b))...)
+	v.Warning = joinWarnings(append(warnings, h.Batches.Warning(b), h.trialWarning(b))...)
 	return route.WriteJSON(w, http.StatusAccepted, v)
 }
 

@@ -24,13 +24,12 @@ func (h *Resource) scheduleOf(b *state.Batch) *state.Schedule {
 	return h.State.Snapshot().Schedules().Find(b.Template.Owner, b.Name)
 }
 
-// nameWarning says that a batch counts as the result of a schedule that has not started it, or returns "".
-func (h *Resource) nameWarning(b *state.Batch) string {
-	if b.InputOf != "" || b.RetryOf != "" || b.Superseded || h.scheduleOf(b) == nil {
+// trialWarning says that the name of a new batch stands for another one, or returns "".
+func (h *Resource) trialWarning(b *state.Batch) string {
+	if b.InputOf != "" || b.RetryOf != "" || h.scheduleOf(b) == nil {
 		return ""
 	}
-	return fmt.Sprintf("the schedule %s has not started this batch, but the name stands for it until the schedule's "+
-		"next run; `ecsctl schedules show %[1]s` lists the scheduled runs, and a trial should have another name", b.Name)
+	return fmt.Sprintf("the name %s stands for the runs of its schedule, so refer to this batch by its ID, %s", b.Name, b.ID())
 }
 
 // retryWarning says that the changes in the body of a retry do not reach the schedule, or returns "".
@@ -38,7 +37,7 @@ func (h *Resource) retryWarning(old *state.Batch, body []byte) string {
 	var changes map[string]json.RawMessage
 	_ = json.Unmarshal(body, &changes) // the body has been parsed before, and may be empty
 	delete(changes, "failed_only")
-	if len(changes) == 0 || h.scheduleOf(old) == nil {
+	if len(changes) == 0 || old.Unscheduled || h.scheduleOf(old) == nil {
 		return ""
 	}
 	return fmt.Sprintf("only this retry has the changes, and the schedule %s is unchanged; "+

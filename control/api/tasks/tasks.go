@@ -51,7 +51,7 @@ func (h *Resource) Routes() []route.Route {
 			Query: "limit cursor owner failed image node batch since until state... label..."},
 		{Method: "GET", Path: "/v2/tasks/:id", Role: access.Read, Handle: h.get, Query: "wait max_inline"},
 		{Method: "DELETE", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.remove},
-		{Method: "POST", Path: "/v2/tasks/:id/cancel", Role: access.Run, Handle: h.cancel, Query: "grace wait max_inline"},
+		{Method: "POST", Path: "/v2/tasks/:id/cancel", Role: access.Run, Handle: h.cancel, Query: "grace keep wait max_inline"},
 		{Method: "POST", Path: "/v2/tasks/:id/deadline", Role: access.Run, Handle: h.moveDeadline, Body: route.UpTo(1 << 10)},
 		{Method: "GET", Path: "/v2/tasks/:id/output", Role: access.Read, Handle: h.raw, Query: "stream follow offset attempt"},
 		{Method: "GET", Path: "/v2/tasks/:id/outputs", Role: access.Read, Handle: h.archive},
@@ -136,12 +136,25 @@ func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	keep, err := keepOf(r)
+	if err != nil {
+		return err
+	}
 	t, err := h.State.FindTask(r, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	before, saved, wasPaused := h.State.Snapshot(), t.Saved, t.Paused != nil
-	if t.State != task.Finished {
+	switch {
+	case t.State == task.Finished:
+	case keep != "":
+		if t, err = h.cleanUp(r, t, keep, grace); err != nil {
+			return err
+		}
+		if !t.Ending() {
+			opts.wait = 0 // the sandbox was kept, so it will not finish
+		}
+	default:
 		if t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace); err != nil {
 			return err
 		}

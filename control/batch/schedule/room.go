@@ -18,7 +18,7 @@ const (
 type room struct {
 	runs       int
 	bytes      int64                     // the memory that they may take
-	unfinished map[string][]*state.Batch // the owner's batches, by name
+	unfinished map[string][]*state.Batch // the runs of the owner's schedules and their retries, by name
 }
 
 func roomOf(sn *state.Snapshot, owner string) *room {
@@ -28,7 +28,11 @@ func roomOf(sn *state.Snapshot, owner string) *room {
 		if all += b.Bytes(); b.Template.Owner != owner {
 			continue
 		}
-		if own, r.unfinished[b.Name] = own+b.Bytes(), append(r.unfinished[b.Name], b); b.InputOf != "" {
+		own += b.Bytes()
+		if !b.Unscheduled {
+			r.unfinished[b.Name] = append(r.unfinished[b.Name], b)
+		}
+		if b.InputOf != "" {
 			r.runs--
 		}
 	}

@@ -162,7 +162,7 @@ def _async_sandboxes(boxes: list[Sandbox]) -> list[AsyncSandbox]:
 
 
 class AsyncSandbox:
-    """Like `Sandbox`, but for asyncio. Leaving an `async with` block closes the sandbox."""
+    """Like `Sandbox`, but for asyncio. Leaving an `async with` block closes the sandbox, unless it is paused."""
 
     def __init__(self, sandbox: Sandbox) -> None:
         self.id = sandbox.id

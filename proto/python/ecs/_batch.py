@@ -100,6 +100,7 @@ class Batch:
         self._last_warning = ""
         self._name = "" if id.startswith("0") else id  # every id begins with 0, and no name does
         self._outdated_because = ""
+        self._ambiguous_because = ""
 
     def __repr__(self) -> str:
         return f"<ecs.Batch {self.id}>"
@@ -109,8 +110,8 @@ class Batch:
         record = self._transport.call(Request("GET", self._path, deadline=deadline))
         if self.id == self._name:
             self._outdated_because = record.get("outdated_because", "")
+            self._ambiguous_because = record.get("ambiguous_because", "")
             self._path, self.id = path("batches", record["id"]), record["id"]
-            pass_on_warning(record)
         return record
 
     def _run(self, current: bool = False, deadline: float = NEVER) -> list[str]:
@@ -124,6 +125,13 @@ class Batch:
             error.batch = self.id
             raise error
         return [self.id, *retries]
+
+    def _to_change(self, current: bool = False) -> list[str]:
+        """Return the result of `_run`, but refuse a name by which the caller may mean another batch."""
+        ids = self._run(current)
+        if self._ambiguous_because:
+            raise Error(self._ambiguous_because)
+        return ids
 
     def _upload(self, rest: str, query: dict[str, str], media_type: str, body: IO[bytes]) -> bool:
         """Send files that the batch waits for. Return False if it has ended, in which case its results say why."""
@@ -223,7 +231,7 @@ class Batch:
         return self._change({"paused": False})
 
     def _change(self, body: dict[str, Any]) -> BatchStatus:
-        ids = self._run()
+        ids = self._to_change()
         if len(ids) > 1:  # if all have finished, the cluster's refusal for the last one says so
             ids = [id for id in ids if Batch(self._transport, id).status().state != "finished"] or ids[-1:]
         headers = {"Content-Type": "application/json"}
@@ -238,12 +246,12 @@ class Batch:
 
         Running programs get their grace period, so the batch may finish some time after this call has returned.
         """
-        for id in self._run():
+        for id in self._to_change():
             self._transport.call(Request("POST", path("batches", id, "/cancel")))
 
     def delete(self) -> None:
         """Delete a finished batch with all its results and files."""
-        for id in reversed(self._run()):
+        for id in reversed(self._to_change()):
             self._transport.send(Request("DELETE", path("batches", id), timeout=STORE_WITHIN))
 
     def retry(
@@ -265,7 +273,7 @@ class Batch:
         headers, body = key_header(idempotency_key), _retry_body(failed_only, changes)
         if body:
             headers["Content-Type"] = "application/json"
-        last = Batch(self._transport, self._run(current=True)[-1])
+        last = Batch(self._transport, self._to_change(current=True)[-1])
         if idempotency_key and last.id != self.id:
             if (record := last._fetch()).get("idempotency_key") == idempotency_key:  # an earlier call has made it
                 last = Batch(self._transport, record["retry_of"])

@@ -24,7 +24,7 @@ from ._owning import owning
 from ._pack import Archive
 from ._result import Result
 from ._runs import Run
-from ._sandbox import Sandbox
+from ._sandbox import Sandbox, submitted_sandbox
 from ._schedule import Schedule, ScheduleStatus, schedule_status
 from ._stored_secrets import Secret, request_to_store, secret_of, secret_path
 from ._submission import Submission
@@ -193,7 +193,7 @@ class Client:
             task._supply(record)
             if task._await_start()["state"] == "finished":
                 task.wait().check()
-        return Sandbox(self._transport, task)
+        return submitted_sandbox(task, record)
 
     def find_sandbox(self, id: str) -> Sandbox:
         """Return the sandbox that has this id. The call sends no request to the cluster.
@@ -324,17 +324,23 @@ class Client:
         return items
 
     def batch(self, id: str) -> Batch:
-        """Return the batch that has this id, or the newest run of this name. The call sends no request."""
+        """Return the batch that has this id, or the newest run of this name. The call sends no request.
+
+        If the name may also mean another batch, such as an unfinished one, the methods that change, retry or delete
+        the batch raise Error, and list the ids.
+        """
         return Batch(self._transport, id)
 
     def set_schedule(
         self, cron: str, image: str, command: Sequence[Argument] = (), inputs: Iterable[Input] | None = None, *,
-        time_zone: str | None = None, overlap: bool = False, parallel: int | None = None, placeholder: str = "{}",
-        **options: Unpack[BatchOptions],
+        time_zone: str | None = None, overlap: bool = False, replace: bool = False, parallel: int | None = None,
+        placeholder: str = "{}", **options: Unpack[BatchOptions],
     ) -> Schedule:
         """Store a batch as `submit_batch` describes it, or a task if there are no `inputs`, and run it regularly.
 
-        The option `name` is required, and an earlier schedule of that name is replaced, which the logger "ecs" reports.
+        The option `name` is required, and your earlier schedule of that name is replaced, which the logger "ecs"
+        reports. If another key of your team has one, the call raises Conflict, unless you pass `replace=True`.
+
         `cron` is a text such as "0 3 * * *", in UTC or in a `time_zone` such as "Europe/Berlin". A run is skipped while
         the one before it is unfinished, unless you pass `overlap=True`. The inputs and files are read only once, by
         this call.
@@ -344,7 +350,7 @@ class Client:
         with contextlib.closing(Submission(image, command, parallel, options, Folders(None))) as submission:
             if inputs is not None:
                 submission.read(inputs, placeholder)
-            timing = {"cron": cron, "time_zone": time_zone, "overlap": overlap}
+            timing = {"cron": cron, "time_zone": time_zone, "overlap": overlap, "replace": replace}
             return self.schedule(options["name"])._store(submission, timing, is_batch=inputs is not None)
 
     def schedule(self, name: str, *, owner: str | None = None) -> Schedule:

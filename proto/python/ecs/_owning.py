@@ -10,7 +10,7 @@ from typing import Protocol
 
 from . import _interrupt
 from ._endpoint import Request
-from ._errors import Error, advise, is_outage
+from ._errors import Error, InvalidRequest, advise, is_outage
 from ._transport import Transport
 
 _CANCEL_WITHIN = 5.0
@@ -48,6 +48,19 @@ def abandon(work: Work) -> None:
             work._transport.call(request, patience=_CANCEL_WITHIN)
     except Error as why:
         warnings.warn(f"the {work._kind} {work.id} may continue, because it could not be cancelled: {why}")
+
+
+def clean_up(task: Work, keep_resumed: bool) -> bool:
+    """Kill a sandbox unless it is paused, and return whether it was kept. `keep_resumed` also keeps a resumed one."""
+    call, path = task._transport.call, task._path
+    keep = "resumed" if keep_resumed else "paused"
+    try:
+        record = call(Request("POST", path + "/cancel", {"grace": "0s", "keep": keep}))
+    except InvalidRequest:  # a control node of release 1.5.0 does not know the parameter
+        record = call(Request("GET", path))
+        if not record.get("paused"):
+            record = call(Request("POST", path + "/cancel", {"grace": "0s"}))
+    return record["state"] != "finished" and not record.get("stopping")
 
 
 def _goes_on(work: Work, error: Error) -> None:

@@ -31,7 +31,7 @@ from ._feed import feeding, large_input
 from ._images import StoredImage, stored_image
 from ._network import Network, network_of
 from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, encode, host_entries, port_number, variables
-from ._owning import abandon
+from ._owning import abandon, clean_up
 from ._pack import Archive, unsized_content
 from ._start import start_failure
 from ._task import Chunk, Task
@@ -96,20 +96,25 @@ class Pause:
 class Sandbox:
     """A running container that accepts commands. `Client.sandbox` and `Client.find_sandbox` return such objects.
 
-    Leaving a `with` block closes the sandbox. Without such a block, the sandbox runs until its deadline, even if your
-    Python program ends. Threads may share a sandbox.
+    Leaving a `with` block closes the sandbox, unless it is paused or being paused. A sandbox that runs again after a
+    `pause` is paused again instead if `find_sandbox` has returned this object, or if this object has paused it and
+    has not called `resume` since. Without such a block, the sandbox runs until its deadline, even if your Python
+    program ends. Threads may share a sandbox.
 
     In the methods for files, a path may be relative to the sandbox's working directory, or begin with `~`. These
     methods have the permissions of their argument `user`, which is the task's user by default.
     """
 
-    def __init__(self, transport: Transport, task: Task) -> None:
+    def __init__(self, transport: Transport, task: Task, opened: bool = False) -> None:
         self.id = task.id
         """The id of the task, with which `Client.find_sandbox` and ecsctl find the sandbox."""
         self.task = task
         """The sandbox's `Task`, which gives you the `status`, and the result once the sandbox has ended."""
         self._transport = transport
         self._owner = os.getpid()
+        self._opened = opened  # False if the sandbox may have files from before this object
+        self._paused = False  # from a successful `pause` until a successful `resume`
+        self._pausing = False  # while a call of `pause` is in progress, and after it has failed
 
     def __repr__(self) -> str:
         return f"<ecs.Sandbox {self.id}>"
@@ -122,9 +127,14 @@ class Sandbox:
         if os.getpid() != self._owner:  # a forked child leaves the block too when it exits
             return
         try:
-            self.close()
+            # The cluster may not have seen the request of a pause yet.
+            kept = self._pausing or clean_up(self.task, keep_resumed=self._paused or not self._opened)
         except Error as why:  # must not hide what the block has done or raised
             warnings.warn(f"the sandbox {self.id} continues until its deadline, because it could not be closed: {why}")
+            return
+        if kept and not self._paused:
+            note = "the sandbox %s was not closed, because a pause was to keep its files; `close()` deletes them"
+            logging.getLogger("ecs").warning(note, self.id)
 
     def close(self) -> None:
         """End the sandbox with all its commands and files, even if it is paused.
@@ -376,11 +386,17 @@ class Sandbox:
     def pause(self) -> Pause | None:
         """Save the sandbox's files, and free its CPU and memory. All processes end, unlike with `docker pause`.
 
-        If the files can't be saved, the sandbox keeps running. Leaving the sandbox's `with` block closes the sandbox
-        even while it is paused. The call returns None only if the sandbox has `auto_resume`, and another call has
-        already resumed the sandbox.
+        If the files can't be saved, the sandbox keeps running. The end of a `with` block keeps the sandbox in both
+        cases, unless it can never be paused. The call returns None only if the sandbox has `auto_resume`, and another
+        call has already resumed the sandbox.
         """
-        record = self._transport.call(dataclasses.replace(self._json("/pause", {}), timeout=_SAVE_WITHIN))
+        self._pausing = True
+        try:
+            record = self._transport.call(dataclasses.replace(self._json("/pause", {}), timeout=_SAVE_WITHIN))
+        except APIError as error:
+            self._pausing = error.code not in ("no_object_store", "not_idle", "not_found")
+            raise
+        self._paused, self._pausing = True, False
         if not record.get("paused"):
             return None
         return Pause(*(record["paused"].get(field.name, "") for field in dataclasses.fields(Pause)))
@@ -406,6 +422,7 @@ class Sandbox:
             raise self._conflict("not_running", f"has ended as {record['outcome']}")
         if before is not None:
             self._await_start_command(before)
+        self._paused = self._pausing = False
 
     def _await_start_command(self, before: dict[str, Any]) -> None:
         """Raise Conflict if the start command fails. `before` is the task as it was before the resume."""
@@ -433,7 +450,7 @@ class Sandbox:
         request = self._json("/fork", {"count": count, **_deadline_in(deadline)})
         headers = {**request.headers, **key_header(idempotency_key)}
         answer = self._transport.submit(dataclasses.replace(request, headers=headers, timeout=_SAVE_WITHIN))
-        copies = [Sandbox(self._transport, Task(self._transport, record["id"])) for record in answer["tasks"]]
+        copies = [submitted_sandbox(Task(self._transport, record["id"]), record) for record in answer["tasks"]]
         if not answer.get("refused"):
             return copies
         error = from_problem(answer["refused"])
@@ -497,6 +514,12 @@ class Sandbox:
         error = FilesIncomplete(f"files of task {self.id} are missing: {'; '.join(problems[:5])}{more}", problems)
         error.task = self.id
         return error
+
+
+def submitted_sandbox(task: Task, record: dict[str, Any]) -> Sandbox:
+    """Return the sandbox of a submission. If that was a repeated one, the sandbox may have been paused before."""
+    was_paused = any(attempt.get("outcome") == "paused" for attempt in record.get("attempts") or ())
+    return Sandbox(task._transport, task, opened=not was_paused)
 
 
 def abandon_all(boxes: list[Sandbox]) -> None:

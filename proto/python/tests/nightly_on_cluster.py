@@ -74,8 +74,9 @@ class Schedules(Case):
         self.assertIn("cat /all /own", logs.output[0])
         self.assertEqual(schedule.status().command, ["echo", "{a}", "-"])
         self.assertEqual([item["args"] for item in schedule.items()], [["1", "-"]])
-        self.assertWarnsRegex(UserWarning, "not started", self.client.submit_batch, IMAGE, [], [], name="leap")
-        self.assertWarnsRegex(UserWarning, "not started", self.client.batch("leap").results)
+        self.assertWarnsRegex(UserWarning, "runs of its schedule", self.client.submit_batch, IMAGE, [], [], name="leap")
+        self.assertEqual([result.text for result in self.client.batch("leap").results()], ["ab"])
+        self.assertRaisesRegex(ecs.Error, "several batches", self.client.batch("leap").delete)
         schedule.delete()
         self.assertRaises(ecs.NotFound, schedule.status)
 

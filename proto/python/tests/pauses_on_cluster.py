@@ -25,9 +25,43 @@ class Pauses(Case):
             # The list need not be empty, because PID 1 may not have reaped a child of its own yet.
             self.assertEqual([p for p in box.processes() if "sleep" in " ".join(p.command)], [])
             self.assertEqual(box.read_file("/large"), b"changed")
-            box.pause()
         self.assertEqual(box.task.wait(60).outcome, "cancelled")
         self.assertRaises(ecs.NotRunning, box.resume)
+
+    def test_a_block_keeps_a_paused_sandbox(self) -> None:
+        with self.client.sandbox(IMAGE) as box:
+            self.addCleanup(box.close)
+            box.write_file("/note", "kept")
+            box.pause()
+        with self.assertRaises(ZeroDivisionError), self.client.find_sandbox(box.id) as found:
+            found.resume()
+            found.write_file("/more", "too")
+            raise ZeroDivisionError
+        give_up = time.monotonic() + 60
+        while not box.task.status().get("paused") and time.monotonic() < give_up:
+            time.sleep(0.1)
+        self.assertRaises(ecs.Paused, box.run, "true")
+        box.resume()
+        self.assertEqual(box.run("cat /note /more").text, "kepttoo")
+
+    def test_a_block_keeps_a_sandbox_that_another_client_has_paused(self) -> None:
+        async def main() -> str:
+            async with ecs.AsyncClient() as client, await client.sandbox(IMAGE) as box:
+                await client.find_sandbox(box.id).pause()
+            return box.id
+
+        with self.assertLogs("ecs"):
+            box = self.client.find_sandbox(asyncio.run(main()))
+        self.assertTrue(box.task.status().get("paused"))
+        box.close()
+        self.assertEqual(box.task.wait(60).outcome, "cancelled")
+
+    def test_a_block_keeps_a_sandbox_from_the_beginning_of_another_clients_pause(self) -> None:
+        with self.assertLogs("ecs"), self.client.sandbox(IMAGE) as box:
+            self.addCleanup(box.close)
+            box.run("touch /.wh.x")  # no image can have this file, so the pause never ends the container
+            self.assertRaises(ecs.Error, self.client.find_sandbox(box.id).pause)
+        self.assertTrue(box.run("rm /.wh.x").ok)
 
     def test_an_automatic_pause_reports_a_background_job_once(self) -> None:
         with self.client.sandbox(IMAGE, on_deadline="pause", auto_resume=True) as box:

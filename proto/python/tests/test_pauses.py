@@ -1,5 +1,6 @@
 """A fork leaves no copy that its caller does not know, and a failed resume is not begun again."""
 
+import contextlib
 import http.client
 import json
 import socket
@@ -17,6 +18,20 @@ class Pauses(Case):
         first, second, last = node.seen
         self.assertEqual(first.headers.get("Idempotency-Key", ""), second.headers["Idempotency-Key"])
         self.assertEqual(last.path, "/v2/tasks/t2/cancel")
+
+    def test_a_block_sends_nothing_after_a_failed_pause_unless_none_can_work(self) -> None:
+        for code, last in (("forbidden", "pause"), ("no_object_store", "cancel")):
+            node = self.node(problem(409, code), answer({"state": "finished"}))
+            with self.assertLogs("ecs") if last == "pause" else contextlib.nullcontext():
+                with self.assertRaises(ecs.Conflict), self.client(node).find_sandbox("t1") as box:
+                    box.pause()
+            self.assertEqual(node.seen[-1].path, "/v2/tasks/t1/" + last)
+
+    def test_a_block_looks_first_if_the_node_is_too_old_to_decide(self) -> None:
+        node = self.node(problem(400, "bad_request"), answer({"state": "pending", "paused": {"cause": "request"}}))
+        with self.assertLogs("ecs"), self.client(node).find_sandbox("t1"):
+            pass
+        self.assertEqual([request.method for request in node.seen], ["POST", "GET"])
 
     def test_a_partial_fork_with_a_key_stays(self) -> None:
         node = self.node(PARTIAL)

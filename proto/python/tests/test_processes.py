@@ -69,4 +69,4 @@ class Forks(Case):
 
     def test_only_the_parent_closes_a_sandbox(self):
         program = 'with client.find_sandbox("t1"): fork()'
-        self.assertEqual(self.forking(program, answer({}), answer({})), ("", ["/v2/tasks/t1/cancel"]))
+        self.assertEqual(self.forking(program, *[answer({"state": "finished"})] * 2), ("", ["/v2/tasks/t1/cancel"]))

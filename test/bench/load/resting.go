@@ -79,7 +79,7 @@ func (r *resting) measure(ctx context.Context, c *cluster, watched time.Duration
 	if r.Stored = after - before; err != nil {
 		return err
 	}
-	return c.removeIdlers(ctx, &idlers{ids: slices.Collect(maps.Keys(savedAt)), remove: func(ctx context.Context, id string) error { return c.api.Sandbox(id).Close(ctx) }})
+	return c.removeIdlers(ctx, &idlers{ids: slices.Collect(maps.Keys(savedAt)), remove: func(ctx context.Context, id string) error { return c.api.Sandbox(id).Kill(ctx) }})
 }
 
 // open starts the sandboxes. Each runs a command, and the first half also writes a file. It waits until
