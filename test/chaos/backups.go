@@ -143,7 +143,7 @@ func (w *backupWork) restore(ctx context.Context, id string) error {
 		return err
 	}
 	snapshot := filepath.Join(dir, backupfile.State)
-	_, err = w.ecsctl(ctx, "cluster", "restore", "--copy", "--yes", "--data-dir", data,
+	_, err = w.ecsctl(ctx, "cluster", "restore", "--copy", "--yes", "--allow-revoked-keys", "--data-dir", data,
 		"--raft-addr", "127.0.0.1:"+raftPort, snapshot)
 	return err
 }

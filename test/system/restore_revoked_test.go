@@ -104,13 +104,16 @@ func TestARecoveryAndASnapshotTakeRevocationsFromTheStore(t *testing.T) {
 	l.lose()
 	flags := l.key + " --object-store " + l.store + " --seal-key " + l.in("etc/seal.key")
 	recovery := "ecsctl cluster recover --data-dir " + l.in("old-data")
-	l.refused(recovery, "add --key FILE --object-store URL", "nothing was changed")
+	l.refused(recovery+" --yes", "add --key FILE --object-store URL", "--allow-revoked-keys", "nothing was changed")
+	l.refused(recovery+" --yes --allow-revoked-keys"+flags, "only needed without")
+	l.must("cp -a " + l.in("old-data") + " " + l.in("other-data"))
+	l.says("ecsctl cluster recover --yes --allow-revoked-keys --data-dir "+l.in("other-data"), "incarnation 1")
 	l.refused(recovery+" --yes"+l.key, "give both")
 	l.refused(recovery+" --yes"+flags+" --seal-key "+l.in("etc/gossip.key"), "another CA or seal key", "nothing was changed")
 	l.says(recovery+" --yes"+flags, leakedIsRevoked, "incarnation 1")
 
 	snapshot := "ecsctl cluster restore --raft-addr 127.0.0.1:1 --cert " + l.in("lost.crt") + " " + l.in("state.snapshot")
-	l.refused(snapshot+" --data-dir "+l.in("new-data"), "add --key FILE --object-store URL", "nothing was changed")
+	l.refused(snapshot+" --yes --data-dir "+l.in("new-data"), "add --key FILE --object-store URL", "nothing was changed")
 	l.says(snapshot+" --yes --data-dir "+l.in("new-data")+flags, "secrets and schedules are from 20", leakedIsRevoked)
 
 	// Another recovery has nothing to keep if the revocation is on the disk.

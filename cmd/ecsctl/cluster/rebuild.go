@@ -23,6 +23,13 @@ type rebuilder struct {
 	source  *sourceFlags
 	sealKey string // a path
 	yes     bool
+	// withoutBackups accepts that the revocations in the cluster's backups are not read.
+	withoutBackups bool
+}
+
+func defineWithoutBackups(c *cobra.Command, accepted *bool) {
+	c.Flags().BoolVar(accepted, "allow-revoked-keys", false, "continue without --key and --object-store although the "+
+		"cluster has backups, and accept that keys which only those know to be revoked work again")
 }
 
 func defineSealKey(c *cobra.Command, path *string) {
@@ -57,11 +64,14 @@ func (r rebuilder) keepRevocations(ctx context.Context, saved *backup.Contents) 
 	source := r.source
 	switch {
 	case *source == sourceFlags{} && r.sealKey == "":
-		if saved.HasBackupsInStore() {
-			r.e.SayWarning("the cluster has backups in its object store, which may have later revocations: " +
-				"to keep those, add --key FILE --object-store URL")
+		if saved.HasBackupsInStore() && !r.withoutBackups {
+			return cli.Usagef("nothing was changed, because the cluster has backups in its object store, which may " +
+				"have later revocations: to keep those, add --key FILE --object-store URL; " +
+				"if you cannot read the backups, add --allow-revoked-keys to accept that revoked keys may work again")
 		}
 		return nil
+	case r.withoutBackups:
+		return cli.Usagef("--allow-revoked-keys is only needed without --key, --object-store and --seal-key")
 	case source.key == "" || source.store == "" || source.Choice != backup.Choice{}:
 		return cli.Usagef("to keep the revocations of the backups, give both --key and --object-store, and choose no backup")
 	}

@@ -72,7 +72,7 @@ Do this only if a majority of the control nodes is permanently lost.
 
 func clusterRestore(e *cli.Env) *cobra.Command {
 	var dataDir, cert, raftAddr, sealKey string
-	var yes, separate bool
+	var yes, separate, withoutBackups bool
 	var source sourceFlags
 	c := &cobra.Command{Use: "restore STORE-URL|FILE|DIRECTORY", Args: cli.ExactlyOne("an object store, a backup or a snapshot"),
 		Short: "Bring a cluster back from a backup or a snapshot",
@@ -83,12 +83,13 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 			"It keeps the revocations, rotations and expiries of the later backups in the store, lists what\n" +
 			"else to redo, and prints a new admin key if none is valid.\n\n" +
 			"A file of `ecsctl cluster snapshot` has no keys. It needs a stopped control node that has its\n" +
-			"files in /etc/ecs. Start that node afterwards. With --key and --object-store, it also gets the\n" +
-			"revocations of the backups.\n\n" + restoreWarning + "\n" + copyWarning,
+			"files in /etc/ecs. Start that node afterwards. If the cluster has backups in its object store,\n" +
+			"give --key and --object-store to keep their revocations, or else --allow-revoked-keys.\n\n" + restoreWarning + "\n" + copyWarning,
 		Example: "  ecsctl cluster restore s3://my-bucket --key backup.key\n  ecsctl cluster restore --copy /var/backups/ecs --key backup.key\n  ecsctl cluster restore state.snapshot"}
 	source.define(c)
 	source.defineStore(c)
 	defineSealKey(c, &sealKey)
+	defineWithoutBackups(c, &withoutBackups)
 	c.Flags().BoolVar(&separate, "copy", false, "create a separate cluster for a drill, in an empty data directory and with a new certificate")
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
 	c.Flags().StringVar(&cert, "cert", "", "`FILE` with the control node's certificate, for a snapshot (default: the existing one of "+strings.Join(backup.ControlCerts, ", ")+")")
@@ -96,8 +97,8 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return local.Command(c, "", func(ctx context.Context, args []string) error {
 		if isBackup(args[0]) || source != (sourceFlags{}) && !isSnapshot(args[0]) {
-			if cert != "" || raftAddr != "" || sealKey != "" {
-				return cli.Usagef("--cert, --raft-addr and --seal-key are only for a snapshot; " +
+			if cert != "" || raftAddr != "" || sealKey != "" || withoutBackups {
+				return cli.Usagef("--cert, --raft-addr, --seal-key and --allow-revoked-keys are only for a snapshot; " +
 					"a backup is restored with the control node's own settings")
 			}
 			if dataDir == enroll.ControlDir {
@@ -118,7 +119,7 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%s: %w", args[0], err)
 		}
-		r := rebuilder{e: e, source: &source, sealKey: sealKey, yes: yes}
+		r := rebuilder{e: e, source: &source, sealKey: sealKey, yes: yes, withoutBackups: withoutBackups}
 		if separate {
 			saved.IsForCopy = true
 			return r.run(ctx, saved, copyWarning, func() ([]string, error) {
@@ -139,13 +140,18 @@ func clusterRecover(e *cli.Env) *cobra.Command {
 	var dataDir string
 	r := rebuilder{e: e, source: new(sourceFlags)}
 	c := &cobra.Command{Use: "recover", Args: cli.NoArgs,
-		Short:   "Recover the cluster from one surviving control node after the majority was permanently lost",
-		Long:    "Run this command as root on the machine of the surviving control node while that is\nstopped. Start it afterwards. Then additional control nodes can join.\n\n" + recoverWarning,
-		Example: "  ecsctl cluster recover\n  ecsctl cluster recover --key backup.key --object-store s3://my-bucket"}
+		Short: "Recover the cluster from one surviving control node after the majority was permanently lost",
+		Long: "Run this command as root on the machine of the surviving control node while that is\n" +
+			"stopped. Start it afterwards. Then additional control nodes can join.\n\n" +
+			"If the cluster has backups in its object store, give --key and --object-store to keep\n" +
+			"their revocations, or else --allow-revoked-keys.\n\n" + recoverWarning,
+		Example: "  ecsctl cluster recover --key backup.key --object-store s3://my-bucket\n" +
+			"  ecsctl cluster recover --allow-revoked-keys"}
 	r.source.defineCredentials(c)
 	c.Flags().StringVar(&r.source.key, "key", "", "`FILE` with the private key for backups, for --object-store")
 	c.Flags().StringVar(&r.source.store, "object-store", "", "`URL` of the store with the backups whose revocations to keep")
 	defineSealKey(c, &r.sealKey)
+	defineWithoutBackups(c, &r.withoutBackups)
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the surviving control node")
 	c.Flags().BoolVar(&r.yes, "yes", false, "do not ask for confirmation")
 	return local.Command(c, "", func(ctx context.Context, _ []string) error {
