@@ -160,14 +160,27 @@ func (a *activeRequests) add(ctx context.Context, who access.Principal) (active 
 	a.mu.Unlock()
 	// The key may have been revoked after its check, and before watch could see this request.
 	if !a.keys.StillValid(who) {
-		end(route.ErrKeyInvalid)
+		end(whyInvalid(who))
+	}
+	stopTimer := func() bool { return false }
+	if !who.Until.IsZero() { // Logins are not stored, so watch does not know when one expires.
+		stopTimer = time.AfterFunc(time.Until(who.Until), func() { end(route.ErrLoginExpired) }).Stop
 	}
 	return ctx, func() {
+		stopTimer()
 		a.mu.Lock()
 		delete(a.all, e)
 		a.mu.Unlock()
 		end(nil)
 	}
+}
+
+// whyInvalid returns the cause with which the requests of a caller end who is no longer valid.
+func whyInvalid(who access.Principal) error {
+	if !who.Until.IsZero() && !time.Now().Before(who.Until) {
+		return route.ErrLoginExpired
+	}
+	return route.ErrKeyInvalid
 }
 
 // end ends the requests whose keys are no longer valid, and returns their number.
@@ -182,7 +195,7 @@ func (a *activeRequests) end() (ended int) {
 			checked[e.who] = ok
 		}
 		if !ok {
-			e.end(route.ErrKeyInvalid)
+			e.end(whyInvalid(e.who))
 			ended++
 		}
 	}

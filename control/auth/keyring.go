@@ -164,9 +164,11 @@ func (k *Keyring) Remembered(key, secret string) (access.Principal, bool) {
 }
 
 // StillValid reports whether an authenticated caller's key and secret are still valid, with the same
-// rights. Its limits may have changed. A person's request outlasts the secret with which it began, so that a renewal
-// interrupts nothing.
+// rights. Its limits may have changed.
 func (k *Keyring) StillValid(who access.Principal) bool {
+	if !who.Until.IsZero() && !k.now().Before(who.Until) {
+		return false
+	}
 	return slices.ContainsFunc(k.find(who.Key), func(e entry) bool {
 		who.Limits, who.OldSecret, who.Until = e.Limits, e.OldSecret, e.Until
 		return e.Principal == who

@@ -171,6 +171,10 @@ const LogVersionOOMKills = 11
 // a new batch displaces no other.
 const LogVersionPromises = 11
 
+// LogVersionEndedAccess is the first log version with StopBatch.Waiting and Prewarm.SubmittedBy, and in which all
+// control nodes know access tokens that end with a login.
+const LogVersionEndedAccess = 11
+
 // LogVersionImagePins is the first log version with PinImage.
 const LogVersionImagePins = 11
 
@@ -275,6 +279,12 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if backup := m.GetAdvanceBackup(); backup != nil && inUse < LogVersionFullStore {
 		backup.Checksum = ""
+	}
+	if stop := m.GetStopBatch(); stop != nil && inUse < LogVersionEndedAccess {
+		stop.Waiting = false
+	}
+	if wish := m.GetWish(); wish != nil && inUse < LogVersionEndedAccess {
+		wish.SubmittedBy = ""
 	}
 	if expire := m.GetExpire(); expire != nil && inUse < LogVersionOutages {
 		expire.Outage = ""

@@ -87,8 +87,26 @@ type Principal struct {
 	OldSecret bool
 	// Person names a caller who has logged in, and is empty for other callers; see Rule.
 	Person string
-	// Until is when the secret of such a caller ends. It is zero if no secret was checked.
+	// Until is when the secret of such a caller ends, or the token that stands in for it. It is zero if neither was
+	// checked.
 	Until time.Time
+}
+
+// Limit returns when something ends that the caller asks for until a given time, where zero means for ever. Nothing
+// outlasts the login with which it was asked for.
+func (p Principal) Limit(until time.Time) time.Time {
+	if !p.Until.IsZero() && (until.IsZero() || p.Until.Before(until)) {
+		return p.Until
+	}
+	return until
+}
+
+// WithToken returns the principal of a caller whose token ends at the given time.
+func (p Principal) WithToken(until time.Time) Principal {
+	if p.Person != "" {
+		p.Until = until
+	}
+	return p
 }
 
 // Key is a stored API key, without its secret.

@@ -1,15 +1,11 @@
 package e2b
 
 import (
-	"encoding/base64"
 	"encoding/hex"
-	"fmt"
-	"strconv"
 	"strings"
 
 	"ecs/control/api/porttoken"
 	"ecs/control/api/route"
-	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/task"
 )
@@ -27,7 +23,8 @@ func (h *Env) Identify(r *route.Request) (access.Principal, error) {
 	// The SDK sends only the traffic token with its calls for contexts. That token must not run code, because visitors may have it.
 	if r.URL.Path == "/contexts" || strings.HasPrefix(r.URL.Path, "/contexts/") {
 		token, id := r.Header.Get(porttoken.HeaderToken), r.Header.Get(HeaderSandbox)
-		if who, _, ok := porttoken.Signer(h.Tokens).Check(token, porttoken.Scope{Task: id}); ok {
+		who, until, ok := porttoken.Signer(h.Tokens).Check(token, porttoken.Scope{Task: id})
+		if ok && (until.IsZero() || h.Now().Before(until)) {
 			if t := h.State.Snapshot().Task(task.ID(id)); t == nil || !porttoken.IsRevoked(token, t) {
 				return who, nil
 			}
@@ -37,8 +34,9 @@ func (h *Env) Identify(r *route.Request) (access.Principal, error) {
 		}
 	}
 	token := r.Header.Get(HeaderToken)
-	if who, ok := h.Tokens.Check(token, AccessSince(r.Header.Get(HeaderSandbox), generationOf(token))); ok {
-		return who, nil
+	terms := TermsOf(token)
+	if who, ok := h.Tokens.Check(token, terms.AccessTo(r.Header.Get(HeaderSandbox))); ok && !terms.HasExpired(h.Now()) {
+		return terms.Holder(who), nil
 	}
 	return access.Principal{}, h.Gate.Refuse(r, "the access token is missing or wrong, or "+route.KeyEnded+
 		"; connect to the sandbox again")
@@ -53,32 +51,4 @@ func parseKey(text string) (key, secret string, ok bool) {
 		return "", "", false
 	}
 	return strings.Cut(string(both), ":")
-}
-
-// AccessTo returns the auth.Grant for access tokens that allow calls into the given sandbox.
-func AccessTo(sandbox string) auth.Grant { return AccessSince(sandbox, "") }
-
-// AccessSince is like AccessTo, for the tokens of one Generation. Tokens of all generations allow calls, but only those of
-// the current generation can sign URLs.
-func AccessSince(sandbox, generation string) auth.Grant {
-	return func(mac auth.MAC, key, stamp string) string {
-		sum := mac(fmt.Appendf(nil, "ecs e2b access token v1\x00%q%q%q%s", key, stamp, sandbox, generation))
-		return strings.TrimSuffix(base64.RawURLEncoding.EncodeToString(sum)+"."+generation, ".")
-	}
-}
-
-// Generation returns a text that changes whenever the links of a sandbox are revoked. It is empty until then, and if t is nil.
-func Generation(t *task.Task) string {
-	if t == nil || t.LinksRevokedAt.IsZero() {
-		return ""
-	}
-	return strconv.FormatInt(t.LinksRevokedAt.UnixNano(), 36)
-}
-
-// generationOf returns the Generation that an unchecked access token names.
-func generationOf(token string) string {
-	if parts := strings.SplitN(token, ".", 3); len(parts) == 3 {
-		return parts[2]
-	}
-	return ""
 }

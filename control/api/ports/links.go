@@ -81,6 +81,10 @@ func (h *Links) create(w http.ResponseWriter, r *route.Request) error {
 		}
 	}
 	until := h.Now().Add(lifetime + time.Second - 1).Truncate(time.Second).UTC()
+	if limited := r.Caller.Limit(until); limited.Before(until) {
+		until = limited.UTC()
+		w.Header().Set(api.HeaderNotice, "the link expires with your login; make it with an API key if it has to last longer")
+	}
 	token, err := h.Tokens.Issue(r.Caller, porttoken.ScopeOf(t, port), until)
 	if err != nil {
 		return err

@@ -44,6 +44,9 @@ func (v *visit) newLink() string {
 }
 
 func (v *visit) expired() string {
+	if v.permission == byHeader {
+		return "the traffic access token has expired with its login; log in again, and connect to the sandbox again"
+	}
 	return "the link expired on " + v.until.UTC().Format("2 January 2006 at 15:04 UTC") + ". " + v.newLink()
 }
 

@@ -59,8 +59,10 @@ func generationOf(token string) (n int64) {
 // Signer is an auth.Signer for the tokens of ports.
 type Signer auth.Signer
 
-// Issue returns a token that expires at until, rounded down to a second, or never if that is zero.
+// Issue returns a token that expires at until, rounded down to a second, or never if that is zero. It expires with the
+// caller's login at the latest.
 func (s Signer) Issue(caller access.Principal, scope Scope, until time.Time) (string, error) {
+	until = caller.Limit(until)
 	return auth.Signer(s).Issue(caller, scope.grant(max(until.Unix(), 0), generation(scope.Revoked)))
 }
 
@@ -71,7 +73,7 @@ func (s Signer) Check(token string, scope Scope) (who access.Principal, until ti
 	if who, ok = auth.Signer(s).Check(token, scope.grant(seconds, issuedIn)); ok && seconds > 0 {
 		until = time.Unix(seconds, 0)
 	}
-	return who, until, ok
+	return who.WithToken(until), until, ok
 }
 
 // grant writes 128 bits of the MAC in hexadecimal, which keeps links short and safe from the markup of chats.

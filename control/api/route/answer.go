@@ -37,6 +37,9 @@ const retryWithoutRoom = time.Minute
 // ErrKeyInvalid is the cause with which the context of a request ends when its key is no longer valid.
 var ErrKeyInvalid = errors.New("the key was revoked or changed, or has expired")
 
+// ErrLoginExpired is the cause with which the context of a request ends when the credential of its login expires.
+var ErrLoginExpired = errors.New("the login has expired during the request; log in again with `ecsctl login`")
+
 // KeyEnded is the part of a message that says why a link or token that was valid may no longer be.
 const KeyEnded = "its key was revoked, was rotated or has expired"
 
@@ -131,6 +134,8 @@ func (h *Problems) problemFor(r *Request, err error) *api.Problem {
 		}
 	case errors.Is(err, context.Canceled) && errors.Is(context.Cause(r.Context()), ErrKeyInvalid):
 		p = &api.Problem{Code: api.CodeUnauthorized, Detail: ErrKeyInvalid.Error()}
+	case errors.Is(context.Cause(r.Context()), ErrLoginExpired): // it has caused whatever else has failed
+		p = &api.Problem{Code: api.CodeUnauthorized, Detail: ErrLoginExpired.Error(), Renew: true}
 	case errors.Is(err, context.Canceled) && r.Context().Err() != nil:
 		panic(http.ErrAbortHandler)
 	case errors.Is(err, context.DeadlineExceeded):

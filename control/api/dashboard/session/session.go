@@ -107,5 +107,7 @@ func (s *Sessions) Visitor(r *route.Request) (access.Principal, bool) {
 	if err != nil || len(c.Value) > maxToken || s.Now().Unix() >= auth.ExpiryOf(c.Value) {
 		return access.Principal{}, false
 	}
-	return s.Tokens.Check(c.Value, grant(auth.ExpiryOf(c.Value)))
+	until := auth.ExpiryOf(c.Value)
+	who, ok := s.Tokens.Check(c.Value, grant(until))
+	return who.WithToken(time.Unix(until, 0)), ok
 }

@@ -35,7 +35,10 @@ const (
 )
 
 // signer is the key and the sandbox for which an access token was issued.
-type signer struct{ key, sandbox string }
+type signer struct {
+	key, sandbox string
+	until        int64 // see e2b.Terms
+}
 
 // signers finds out who has signed a URL. A signed URL on the API's host names neither the key nor the sandbox, so the only way is to try
 // all access tokens. Anybody can trigger such a search, so searches run one at a time, and failures are rate-limited by IP address. Recently
@@ -79,7 +82,8 @@ func (s *signers) accept(p route.Protocol) route.Protocol {
 		}
 		who, err := byToken(r)
 		if err == nil && (e2b.IsRPC(r.Request) || r.Route.Path == "/files") {
-			s.recent.Add(r.Header.Get(e2b.HeaderToken), signer{who.Key, r.Header.Get(e2b.HeaderSandbox)})
+			token := r.Header.Get(e2b.HeaderToken)
+			s.recent.Add(token, signer{who.Key, r.Header.Get(e2b.HeaderSandbox), e2b.TermsOf(token).Until})
 		}
 		return who, err
 	}
@@ -111,26 +115,47 @@ func (s *signers) identify(r *route.Request) (who access.Principal, err error) {
 func (s *signers) try(r *route.Request, signed *signature, candidates iter.Seq[signer]) (access.Principal, bool) {
 	named := r.Header.Get(e2b.HeaderSandbox)
 	for c := range candidates {
-		for token, who := range s.api.Tokens.Expected(c.key, e2b.AccessSince(c.sandbox, s.generation(c))) {
+		terms := s.terms(c)
+		if terms.HasExpired(s.api.Now()) {
+			continue
+		}
+		for token, who := range s.api.Tokens.Expected(c.key, terms.AccessTo(c.sandbox)) {
 			if signed.madeWith(token) && (named == "" || named == c.sandbox) {
 				s.recent.Add(token, c)
 				r.Header.Set(e2b.HeaderSandbox, c.sandbox)
-				return who, true
+				return terms.Holder(who), true
 			}
 		}
 	}
 	return access.Principal{}, false
 }
 
-func (s *signers) generation(c signer) string {
-	return e2b.Generation(s.api.State.Snapshot().Task(task.ID(c.sandbox)))
+// terms returns the terms of the token with which a candidate can sign URLs.
+func (s *signers) terms(c signer) e2b.Terms {
+	return e2b.Terms{Generation: e2b.Generation(s.api.State.Snapshot().Task(task.ID(c.sandbox))), Until: c.until}
+}
+
+// signersOf yields the candidates for the key that has created a sandbox.
+func signersOf(sn *state.Snapshot, t *task.Task, now time.Time) iter.Seq[signer] {
+	return func(yield func(signer) bool) {
+		for until := range e2b.PossibleExpiries(sn, t.Submitter(), now) {
+			if !yield(signer{t.Submitter(), string(t.ID), until}) {
+				return
+			}
+		}
+	}
 }
 
 // likely yields the candidates that cost little to find.
 func (s *signers) likely(r *route.Request, signed *signature) iter.Seq[signer] {
 	return func(yield func(signer) bool) {
-		if t := s.api.State.Snapshot().UnfinishedTask(task.ID(r.Header.Get(e2b.HeaderSandbox))); t != nil && !yield(signer{t.Submitter(), string(t.ID)}) {
-			return
+		sn := s.api.State.Snapshot()
+		if t := sn.UnfinishedTask(task.ID(r.Header.Get(e2b.HeaderSandbox))); t != nil {
+			for c := range signersOf(sn, t, s.api.Now()) {
+				if !yield(c) {
+					return
+				}
+			}
 		}
 		for _, token := range slices.Backward(s.recent.Keys()) {
 			if signed.madeWith(token) {
@@ -171,12 +196,13 @@ func (s *signers) search(r *route.Request, signed *signature) (nobody access.Pri
 		return nobody, err
 	}
 	began := time.Now()
-	who, ok := s.try(r, signed, s.matching(signed, allSigners(s.api.State.Snapshot(), task.ID(r.Header.Get(e2b.HeaderSandbox)))))
+	all := allSigners(s.api.State.Snapshot(), task.ID(r.Header.Get(e2b.HeaderSandbox)), s.api.Now())
+	who, ok := s.try(r, signed, s.matching(signed, all))
 	if next = time.Now().Add(searchRest * time.Since(began)); ok {
 		return who, nil
 	}
 	s.addresses.Spend(r.Address(), auth.Guesses(), time.Now())
-	return nobody, cmp.Or[error](behind, route.Refusal(api.CodeUnauthorized, "the signature is wrong, or its sandbox has ended, or its key or its links were revoked; connect again, and make a new address"))
+	return nobody, cmp.Or[error](behind, route.Refusal(api.CodeUnauthorized, "the signature is wrong, or its sandbox has ended, or its login has expired, or its key or its links were revoked; connect again, and make a new address"))
 }
 
 // matching yields the candidates whose token has made the signature. It keeps the tokens, because computing one takes
@@ -192,12 +218,12 @@ func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.
 				}
 			}
 			its, known := s.computed[c]
-			if generation := s.generation(c); !known || its.stamps != stamps[c.key] || its.generation != generation {
+			if terms := s.terms(c); !known || its.stamps != stamps[c.key] || its.generation != terms.Generation {
 				if len(s.computed) == maxComputed {
 					clear(s.computed) // most of them belong to sandboxes that have ended
 				}
-				its = stampedTokens{stamps: stamps[c.key], generation: generation}
-				for token := range s.api.Tokens.Expected(c.key, e2b.AccessSince(c.sandbox, generation)) {
+				its = stampedTokens{stamps: stamps[c.key], generation: terms.Generation}
+				for token := range s.api.Tokens.Expected(c.key, terms.AccessTo(c.sandbox)) {
 					its.tokens = append(its.tokens, token)
 				}
 				s.computed[c] = its
@@ -211,7 +237,7 @@ func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.
 
 // allSigners yields each sandbox with the key that has created it, and then with the other keys of its team. If a task ID is given, it
 // considers no other sandbox.
-func allSigners(sn *state.Snapshot, only task.ID) iter.Seq[signer] {
+func allSigners(sn *state.Snapshot, only task.ID, now time.Time) iter.Seq[signer] {
 	return func(yield func(signer) bool) {
 		keys, sandboxes := map[string][]string{}, map[string][]*task.Task{} // by team
 		for k := range sn.Keys() {
@@ -221,8 +247,10 @@ func allSigners(sn *state.Snapshot, only task.ID) iter.Seq[signer] {
 		}
 		for t := range sn.Unfinished() {
 			if t.Spec.Idle && (only == "" || only == t.ID) {
-				if !yield(signer{t.Submitter(), string(t.ID)}) {
-					return
+				for c := range signersOf(sn, t, now) {
+					if !yield(c) {
+						return
+					}
 				}
 				sandboxes[t.Owner] = append(sandboxes[t.Owner], t)
 			}
@@ -233,7 +261,7 @@ func allSigners(sn *state.Snapshot, only task.ID) iter.Seq[signer] {
 			}
 			for _, t := range sandboxes[team] {
 				for _, key := range members {
-					if key != t.Submitter() && !yield(signer{key, string(t.ID)}) {
+					if key != t.Submitter() && !yield(signer{key: key, sandbox: string(t.ID)}) {
 						return
 					}
 				}

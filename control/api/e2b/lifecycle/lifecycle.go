@@ -136,7 +136,8 @@ func (h *Resource) domain(r *route.Request) string {
 
 func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (s Sandbox, err error) {
 	s = h.describe(r, t)
-	if s.Token, err = h.Tokens.Issue(r.Caller, e2b.AccessSince(s.ID, e2b.Generation(t))); err != nil {
+	terms := e2b.NewTerms(h.State.Snapshot(), r.Caller, t)
+	if s.Token, err = h.Tokens.Issue(r.Caller, terms.AccessTo(s.ID)); err != nil {
 		return Sandbox{}, err
 	}
 	s.Network = describeNetwork(&t.Spec, h.Policy().Ports.AllowPublic)

@@ -35,7 +35,7 @@ func (h *Resource) identifyBuilder(r *route.Request) (access.Principal, error) {
 	q := r.URL.Query()
 	expires, _ := strconv.ParseInt(q.Get("expires"), 10, 64) // the signature covers it
 	if who, ok := h.Tokens.Check(q.Get("signature"), uploadGrant(q)); ok && who.Key == q.Get("key") && h.Now().Unix() < expires {
-		return who, nil
+		return who.WithToken(time.Unix(expires, 0)), nil
 	}
 	return access.Principal{}, h.Gate.Refuse(r, "the URL of the upload is wrong or has expired, or "+
 		route.KeyEnded+"; build the template again")
@@ -49,7 +49,8 @@ func (h *Resource) offerUpload(w http.ResponseWriter, r *route.Request) error {
 	if err := h.mayStore(r); err != nil {
 		return err
 	}
-	q := url.Values{"key": {r.Caller.Key}, "hash": {hash}, "expires": {strconv.FormatInt(h.Now().Add(uploadWithin).Unix(), 10)}}
+	expires := r.Caller.Limit(h.Now().Add(uploadWithin))
+	q := url.Values{"key": {r.Caller.Key}, "hash": {hash}, "expires": {strconv.FormatInt(expires.Unix(), 10)}}
 	signature, err := h.Tokens.Issue(r.Caller, uploadGrant(q))
 	if err != nil {
 		return err
