@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ecs/control/auth/revoked"
 	"ecs/control/cluster/settings"
 	"ecs/control/sandbox/pause"
 	"ecs/control/store/inputs"
@@ -82,6 +83,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	all.start(ctx, "sessions", func(ctx context.Context) error { return s.sessions.Lead(ctx, term) })
 	all.start(ctx, "place_tasks", s.scheduler.Schedule)
 	all.start(ctx, "feed_batches", s.batches.Feed)
+	all.start(ctx, "stop_revoked_batches", func(ctx context.Context) error { return revoked.StopBatches(ctx, s.peers) })
 	all.start(ctx, "run_schedules", func(ctx context.Context) error { return s.Membership.Undisputed(ctx, s.schedules.Lead) })
 	all.start(ctx, "move_results", s.batches.Move)
 	all.start(ctx, "expire_batches", s.batches.Expire)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"ecs/control/auth/revoked"
 	"ecs/control/state"
 	"ecs/control/store/images/login"
 	"ecs/internal/task"
@@ -17,6 +18,9 @@ import (
 // assignment returns the message that assigns an attempt to the session's agent. If there can be
 // none, it returns the result with which the attempt ends instead.
 func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
+	if why := revoked.WhyTask(sn, t); why != "" {
+		return nil, &task.Result{Outcome: task.StartFailed, Blame: task.BlameTask, Reason: why}
+	}
 	sent := *t
 	a := &ecsv1.Assignment{Token: wire.FromAttemptID(attempt), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	secrets, err := s.secretsOf(sn, t)
@@ -54,7 +58,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		a.Secrets = wire.FromSecrets(secrets)
 		sent.Spec.Secrets = nil
 	}
-	a.Secrets = s.withLogin(sn, a.Secrets, t.Owner, t.Spec.PinnedImage())
+	if !sn.KeyIsRevoked(t) {
+		a.Secrets = s.withLogin(sn, a.Secrets, t.Owner, t.Spec.PinnedImage())
+	}
 	if sent.Spec.FilesTarSize > 0 && lacking(&sent, s.logVersion) != "" {
 		sent.Spec = withListedFiles(sent.Spec)
 	}

@@ -36,6 +36,9 @@ func (s *session) prewarmRequests() (requests []*ecsv1.Wish) {
 		}
 		m := state.FromPrewarm(w)
 		m.ImageKey, m.Login = string(sn.Images().Key(w.Owner, w.Spec.Stored.Digest)), s.withLogin(sn, nil, w.Owner, w.Spec.Image)
+		if m.Login != nil && sn.KeyIsRevoked(w.Task()) {
+			continue
+		}
 		requests = append(requests, m)
 	}
 	return requests

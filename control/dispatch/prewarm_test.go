@@ -7,7 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
+	"ecs/control/store/images/login"
 	"ecs/internal/access"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -126,6 +128,37 @@ func TestWarmContainersFollowTheCeilingOnIsolation(t *testing.T) {
 	s.node = "runsc"
 	if got := s.prewarmRequests(); len(got) != 1 || got[0].GetSpec().GetIsolation() != "gvisor" {
 		t.Errorf("with gVisor: got %v, want a request for gVisor", got)
+	}
+}
+
+func TestThePrewarmRequestOfARevokedKeyGetsNoLogin(t *testing.T) {
+	box, err := seal.NewBox(make([]byte, 32))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored := state.Login{Owner: "team:red", Registry: "registry.test"}
+	if err := login.Seal(box.Seal, &stored, &task.RegistryAuth{Username: "red", Password: "hush"}); err != nil {
+		t.Fatal(err)
+	}
+	request := func(key, image string) state.Prewarm {
+		return state.Prewarm{Spec: task.Spec{Image: image}, Count: 1, Owner: stored.Owner, SubmittedBy: key}
+	}
+	sn := recorded(t, []state.Command{
+		state.UseLogVersion{LogVersion: state.LogVersionEndedAccess},
+		state.Register{Node: task.Node{ID: "n"}},
+		state.PutKey{Key: access.Key{ID: "leaver", Hash: "a", Role: access.Run, Team: "red"}},
+		state.PutKey{Key: access.Key{ID: "mate", Hash: "b", Role: access.Run, Team: "red"}},
+		state.SetLogin{Login: stored},
+		request("leaver", "public.test/app"),
+		request("leaver", "registry.test/a"),
+		request("forgotten", "registry.test/b"), // The record of an old revocation has been dropped.
+		request("mate", "registry.test/c"),
+		state.RevokeKey{ID: "leaver"},
+	})
+	s := session{cfg: &Config{Snapshot: func() *state.Snapshot { return sn }, Seal: box}, lead: new(leadership), node: "n"}
+	got := s.prewarmRequests()
+	if len(got) != 2 || got[0].GetLogin() != nil || got[1].GetSubmittedBy() != "mate" || got[1].GetLogin() == nil {
+		t.Errorf("got %v, want the public image, and the team-mate's request with the login", got)
 	}
 }
 

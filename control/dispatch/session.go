@@ -208,7 +208,7 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 		for attempt, result := range failed {
 			g.Go(func() error { return s.fail(ctx, attempt, result) })
 		}
-		secretsChanged := s.secretsChanged(sn)
+		secretsChanged, keysChanged := s.watchHeaders(sn)
 		tokens := s.tokens.watch(sn)
 	answers:
 		for {
@@ -229,9 +229,11 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 				break answers
 			case <-secretsChanged:
 				break answers
+			case <-keysChanged:
+				break answers
 			case <-tokens.settings:
 				break answers
-			case <-tokens.quotas:
+			case <-tokens.keys:
 				break answers
 			case <-tokens.due:
 				break answers

@@ -27,7 +27,7 @@ type attemptTokens struct {
 // issued is the tokens of one attempt. It never changes, so a renewal changes its pointer.
 type issued struct {
 	tokens     identity.Tokens
-	identities []task.Identity // those of the task that its owner's quota allowed
+	identities []task.Identity // those of the task that its owner's quota allowed; none if its key is revoked
 	version    identity.Version
 	at         time.Time
 }
@@ -47,6 +47,9 @@ func (a *attemptTokens) of(sn *state.Snapshot, t *task.Task) (_ *issued, renewed
 		identities: state.PermittedIdentities(sn.CeilingsOf(t.Owner), &t.Spec),
 		version:    signer.Version,
 		at:         time.Now().Round(0), // without the monotonic clock
+	}
+	if sn.KeyIsRevoked(t) {
+		next.identities = nil
 	}
 	if last := a.byAttempt[attempt]; last != nil && last.isAsGoodAs(next) {
 		return last, false, nil
@@ -81,8 +84,8 @@ func (a *attemptTokens) keepOnly(present map[task.AttemptID]bool) {
 
 // tokenWatch has the events after which tokens may have to be renewed.
 type tokenWatch struct {
-	settings, quotas <-chan struct{}
-	due              <-chan time.Time
+	settings, keys <-chan struct{}
+	due            <-chan time.Time
 }
 
 // watch returns channels that are all nil if no attempt has a token.
@@ -90,7 +93,7 @@ func (a *attemptTokens) watch(sn *state.Snapshot) tokenWatch {
 	if len(a.byAttempt) == 0 {
 		return tokenWatch{}
 	}
-	return tokenWatch{settings: sn.WatchSettings(), quotas: sn.WatchKeys(), due: time.After(checkTokensEvery)}
+	return tokenWatch{settings: sn.WatchSettings(), keys: sn.WatchKeys(), due: time.After(checkTokensEvery)}
 }
 
 // withTokens puts the tokens of a task into its assignment, and returns them. The error says why the attempt cannot

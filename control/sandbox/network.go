@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"ecs/control/auth/revoked"
 	"ecs/control/codec"
 	"ecs/control/intake"
 	"ecs/control/state"
@@ -58,6 +60,13 @@ func (n *Network) SetHostsAndRules(ctx context.Context, t *task.Task, allowed []
 	sealed, err := secrets.SealRules(n.Admission.Sealer, n.State.Snapshot().Secrets(), t, rules)
 	if err != nil {
 		return api.Network{}, err
+	}
+	changed := *t
+	changed.Spec.HeaderRules = sealed
+	namesSecrets := slices.ContainsFunc(sealed, func(rule task.HeaderRule) bool { return len(rule.Secrets) > 0 })
+	if why := revoked.WhyTask(n.State.Snapshot(), &changed); why != "" && namesSecrets {
+		message := "the sandbox cannot get these headers: " + why
+		return api.Network{}, &task.Error{Code: task.CodeForbidden, Task: t.ID, Message: message}
 	}
 	return n.set(ctx, t, state.SetHosts{Hosts: allowed, ReplaceRules: t.Spec.Authority != "", Rules: sealed})
 }

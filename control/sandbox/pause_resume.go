@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/control/auth/revoked"
 	"ecs/control/sandbox/pause"
 	"ecs/control/sandbox/tunnel"
 	"ecs/control/state"
@@ -187,6 +188,10 @@ func (l *Lifecycle) postponeDeadline(ctx context.Context, t *task.Task, in time.
 func (l *Lifecycle) proposeResume(ctx context.Context, t *task.Task, deadlineIn time.Duration,
 	ticket uint64) (*task.Task, error) {
 	if t.State == task.Pending {
+		if why := revoked.WhyTask(l.State.Snapshot(), t); why != "" {
+			message := "the sandbox keeps its files, but cannot be started again: " + why
+			return nil, &task.Error{Code: task.CodeForbidden, Task: t.ID, Message: message}
+		}
 		if err := l.Admission.PermitAgain(t); err != nil {
 			return nil, err
 		}

@@ -167,10 +167,7 @@ func (c *change) putBlock(b *access.Block) {
 		c.access.putKey(rule)
 	}
 	if b.Stopped {
-		c.stopWork(func(submitter string) bool {
-			_, person, ok := access.SplitPersonKey(submitter)
-			return ok && access.FoldName(person) == b.Person
-		})
+		c.stopWork(func(submitter string) bool { return access.IsKeyOf(b.Person, submitter) })
 	}
 }
 

@@ -52,6 +52,8 @@ type StopBatch struct {
 	Batch   task.ID
 	Outcome task.Outcome
 	Reason  string // for people
+	// Waiting also ends the items that have become tasks but have no node, with the same outcome.
+	Waiting bool
 }
 
 // ForgetBatches removes batches that have finished or are incomplete. Their tasks stay, and so do
@@ -294,7 +296,21 @@ func (cmd StopBatch) apply(c *change) Outcome {
 			Stop{Task: t.ID, Outcome: task.Cancelled, Reason: cmd.Reason}.apply(c)
 		}
 	}
+	if cmd.Waiting && c.logVersion >= LogVersionEndedAccess {
+		c.endWaiting(b, cmd.Outcome, cmd.Reason)
+	}
 	return Outcome{}
+}
+
+// endWaiting ends the items of a batch that are pending tasks.
+func (c *change) endWaiting(b *Batch, outcome task.Outcome, reason string) {
+	for _, t := range slices.Collect(openItems(c.tasks, b)) {
+		if t.State == task.Pending {
+			next := *t
+			c.finish(&next, task.Result{Outcome: outcome, Reason: reason, Attempt: t.LastAttempt()})
+			c.put(t, &next)
+		}
+	}
 }
 
 // endUnstarted stops a batch, and ends the items that have not become tasks.

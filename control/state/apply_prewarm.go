@@ -45,6 +45,11 @@ func (cmd Prewarm) apply(c *change) Outcome {
 	return Outcome{}
 }
 
+// Task returns a task like those for which a request keeps containers.
+func (cmd Prewarm) Task() *task.Task {
+	return &task.Task{Owner: cmd.Owner, SubmittedBy: cmd.SubmittedBy, Spec: cmd.Spec}
+}
+
 func byImage(a, b Prewarm) int { return cmp.Compare(a.Spec.Image, b.Spec.Image) }
 
 func byImageAndOwner(a, b Prewarm) int { return cmp.Or(byImage(a, b), cmp.Compare(a.Owner, b.Owner)) }

@@ -38,7 +38,8 @@ func (m *model) batchCommand() state.Command {
 		}
 		return c
 	case kind == 0:
-		return state.StopBatch{Batch: b.ID(), Outcome: pick(m, task.Cancelled, task.Cancelled, task.NodeLost), Reason: "drawn"}
+		return state.StopBatch{Batch: b.ID(), Outcome: pick(m, task.Cancelled, task.Cancelled, task.NodeLost), Reason: "drawn",
+			Waiting: n%2 == 0}
 	case kind < 3:
 		return state.ForgetBatches{Batches: []task.ID{b.ID()}}
 	case kind > 34:

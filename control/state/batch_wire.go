@@ -29,7 +29,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 		}
 		m.Kind = &ecsv1.Command_StartItems{StartItems: start}
 	case StopBatch:
-		m.Kind = &ecsv1.Command_StopBatch{StopBatch: &ecsv1.StopBatch{Batch: string(c.Batch), Outcome: string(c.Outcome), Reason: c.Reason}}
+		m.Kind = &ecsv1.Command_StopBatch{StopBatch: &ecsv1.StopBatch{Batch: string(c.Batch), Outcome: string(c.Outcome), Reason: c.Reason,
+			Waiting: c.Waiting}}
 	case UpdateBatch:
 		m.Kind = &ecsv1.Command_UpdateBatch{UpdateBatch: &ecsv1.UpdateBatch{Batch: string(c.Batch),
 			Parallel: uint32(c.Parallel), Rate: c.Rate, Paused: c.Paused}}
@@ -65,7 +66,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 		}
 		return c
 	case *ecsv1.Command_StopBatch:
-		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason()}
+		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason(),
+			Waiting: k.StopBatch.GetWaiting()}
 	case *ecsv1.Command_ReleaseItems:
 		return ReleaseItems{Batch: task.ID(k.ReleaseItems.GetBatch()), Items: toIDs(k.ReleaseItems.GetItems())}
 	case *ecsv1.Command_UpdateBatch:

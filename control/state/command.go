@@ -150,6 +150,8 @@ type Prewarm struct {
 	Spec  task.Spec
 	Count int
 	Owner string // the API key whose permission to use the image is checked
+	// SubmittedBy is as in a task.
+	SubmittedBy string
 }
 
 // Resume puts tasks whose backoff is over back into the queue.

@@ -34,6 +34,16 @@ func (sn *Snapshot) WorkOf(key string) (w Work) {
 	return w
 }
 
+// KeyIsRevoked reports whether the key that has submitted a task is revoked. That includes the key of a blocked person
+// or of a removed access rule, but no key that has only expired.
+func (sn *Snapshot) KeyIsRevoked(t *task.Task) bool {
+	if k := sn.Key(t.Submitter()); k != nil {
+		return !k.Counts()
+	}
+	// All keys of teams are stored, and only revoked ones are ever dropped. Other keys may be in an htpasswd file.
+	return t.SubmittedBy != ""
+}
+
 // Submitter returns the API key that asked for the delivery. If a team's delivery is older than
 // LogVersionStopKey, it returns the team.
 func (d *Delivery) Submitter() string { return cmp.Or(d.SubmittedBy, d.Owner) }

@@ -112,6 +112,7 @@ func writeReplay(t *testing.T, name string) string {
 	addRetriesAndPins(m.w)
 	addReturnedItems(m.w)
 	addReadResults(m.w)
+	addWithheldWork(m.w)
 	addHeldItems(m.w) // last, because other steps cancel all tasks
 	var log bytes.Buffer
 	for _, e := range m.w.log {

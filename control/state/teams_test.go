@@ -12,6 +12,8 @@ import (
 
 func TestARevokedKeysWorkCanBeStopped(t *testing.T) { addStoppedKey(newWorld(t)) }
 
+func TestAStoppedBatchCanEndItsWaitingItems(t *testing.T) { addWithheldWork(newWorld(t)) }
+
 // addStoppedKey gives two keys of a team the same work, and stops that of one.
 func addStoppedKey(w *world) {
 	w.register("stop1")
@@ -141,5 +143,16 @@ func TestSettingsAreInTheSnapshot(t *testing.T) {
 	if s := sn.Settings(); len(s.Set) != 2 || s.Set["key_rate"].By != "root" || len(s.Local) != 2 || s.Local["c1"].Values["a"] != "b" ||
 		sn.StoreNotes() != (state.NoteStore{Prepared: "file:///store", Swept: "recovery"}) {
 		t.Errorf("got %+v and %+v", s, sn.StoreNotes())
+	}
+}
+
+// addWithheldWork adds a prewarm request that names its key, and a batch whose waiting items were ended.
+func addWithheldWork(w *world) {
+	w.must(state.Prewarm{Spec: task.Spec{Image: "withheld"}, Count: 1, Owner: "team:ci", SubmittedBy: "mate"})
+	b := aBatch(79, 3, owned("withheld"))
+	w.all(b, state.StartItems{Batch: b.ID, Items: make([]state.StartedItem, 2)})
+	w.must(state.StopBatch{Batch: b.ID, Outcome: task.StartFailed, Reason: "revoked", Waiting: true})
+	if got := w.sn().Batch(b.ID); !got.Finished() || got.Failed() != 3 {
+		w.t.Errorf("%d items have failed, want all 3", got.Failed())
 	}
 }

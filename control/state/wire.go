@@ -127,11 +127,13 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 
 // FromPrewarm converts a prewarm request.
 func FromPrewarm(w Prewarm) *ecsv1.Wish {
-	return &ecsv1.Wish{Spec: wire.FromSpec(w.Spec), Count: uint32(max(0, w.Count)), Owner: w.Owner}
+	return &ecsv1.Wish{Spec: wire.FromSpec(w.Spec), Count: uint32(max(0, w.Count)), Owner: w.Owner,
+		SubmittedBy: w.SubmittedBy}
 }
 
 func toPrewarm(m *ecsv1.Wish) Prewarm {
-	return Prewarm{Spec: wire.ToSpec(m.GetSpec()), Count: int(m.GetCount()), Owner: m.GetOwner()}
+	return Prewarm{Spec: wire.ToSpec(m.GetSpec()), Count: int(m.GetCount()), Owner: m.GetOwner(),
+		SubmittedBy: m.GetSubmittedBy()}
 }
 
 // FromWire is the inverse of ToWire. An unknown kind of command is an error: a replica

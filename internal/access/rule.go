@@ -103,6 +103,12 @@ func SameHolder(a, b string) bool {
 	return a == b || isPerson && FoldName(first) == FoldName(second)
 }
 
+// IsKeyOf reports whether a key is that of a person, under any rule. The person's name must be folded.
+func IsKeyOf(person, key string) bool {
+	_, name, ok := SplitPersonKey(key)
+	return ok && FoldName(name) == person
+}
+
 // FoldName converts the ASCII letters of a name to lower case. It leaves other letters alone, because Unicode's
 // rules would turn look-alikes such as the Kelvin sign into ASCII letters.
 func FoldName(name string) string {

@@ -29,6 +29,7 @@ func accessAllow(e *cli.Env) *cobra.Command {
 		Short: "Create or replace an access rule",
 		Long: "Create or replace an access rule. A token must meet all conditions, and whole values are compared.\n" +
 			"Changing anything but --life ends the credentials and stops the schedules of all who used the old rule.\n" +
+			"Their unfinished work then gets no more stored secrets, identity tokens or stored registry credentials.\n" +
 			"The rule is listed among the keys, so `ecsctl keys update NAME` sets its limits and its team's quotas.",
 		Example: "  ecsctl access allow staff --team research --domain example.com " +
 			"--issuer https://accounts.google.com --audience 32555940559.apps.googleusercontent.com\n" +
@@ -47,7 +48,7 @@ func accessAllow(e *cli.Env) *cobra.Command {
 	flags.StringVar(&terms.PersonClaim, "person-claim", "", "`CLAIM` that names the person in the audit log and in "+
 		"blocks (default: email, or the repository, project_path or sub of the conditions)")
 	life := cli.DurationVar(flags, new(time.Duration), "life", time.Hour, "`DURATION` of a credential, from 1m to 24h")
-	replace := flags.Bool("replace", false, "change an existing rule although that stops schedules")
+	replace := flags.Bool("replace", false, "change an existing rule although that stops schedules or other work")
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		if terms.Issuer == "" || terms.Audience == "" || terms.Team == "" {
 			return cli.Usagef("--issuer, --audience and --team are required")
@@ -78,6 +79,7 @@ func accessAllow(e *cli.Env) *cobra.Command {
 		if rule.Replaced != "" {
 			e.Say("the old rule is revoked, so its people must log in again, and adopt their schedules; "+
 				"`ecsctl keys revoke --dry-run %s` lists those", cli.Cell(rule.Replaced))
+			printWithheld(e.Stderr, rule.Withheld, true)
 		}
 		return ruleTable(*rule).Print(e.Stdout)
 	})

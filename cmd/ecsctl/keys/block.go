@@ -15,7 +15,9 @@ import (
 
 func accessBlock(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "block PERSON", Args: cli.ExactlyOne("a person"),
-		Short:   "End a person's credentials, stop their schedules, and refuse their logins under all rules",
+		Short: "End a person's credentials, stop their schedules, and refuse their logins under all rules",
+		Long: "End a person's credentials, stop their schedules, and refuse their logins under all rules.\n\n" +
+			"Their unfinished work is treated as `ecsctl keys revoke` treats that of a key.",
 		Example: "  ecsctl access block maria@example.com"}
 	stop := c.Flags().Bool("stop", false, "also kill the person's tasks and batches, and drop their webhooks")
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
@@ -29,6 +31,7 @@ func accessBlock(e *cli.Env) *cobra.Command {
 			return fmt.Errorf("block %s: %w", args[0], err)
 		}
 		fmt.Fprintf(e.Stdout, "%s is blocked\n", cli.Cell(block.Person))
+		printWithheld(e.Stdout, block.Withheld, true)
 		sayAffected(e, before, block.Person, *stop)
 		for _, key := range made {
 			e.Say("warning: as an admin, they have created or rotated the key or rule %s, which stays valid: "+
@@ -73,8 +76,8 @@ func sayAffected(e *cli.Env, before *api.Access, person string, isStopped bool) 
 				cli.Cell(p.Team), cli.Cell(strings.Join(p.Schedules, ", ")))
 		}
 		if p.Tasks+p.Batches > 0 && !isStopped {
-			e.Say("their work in the team %s continues (tasks: %d, batches: %d); to end it, repeat this with --stop",
-				cli.Cell(p.Team), p.Tasks, p.Batches)
+			e.Say("their work in the team %s continues (tasks: %d, batches: %d) unless it is listed above; "+
+				"to end it, repeat this with --stop", cli.Cell(p.Team), p.Tasks, p.Batches)
 		}
 	}
 	for _, r := range before.Rules {

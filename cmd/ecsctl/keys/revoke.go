@@ -17,6 +17,10 @@ func keysRevoke(e *cli.Env) *cobra.Command {
 	c := revokeCommand(e, findKey)
 	c.Use, c.Args = "revoke KEY", cobra.MatchAll(cli.ExactlyOne("a key"), refuseTeam)
 	c.Short = "Revoke a key by its id or name, at once and permanently, and list what depends on it"
+	c.Long = c.Short + ".\n\n" +
+		"The key's schedules stop. Its unfinished work gets no more stored secrets, identity tokens or stored registry\n" +
+		"credentials, so work that uses any of these starts no more attempts. The command lists that work, and says how\n" +
+		"a team-mate continues it. Other work continues unless you add --stop."
 	c.Example = "  ecsctl keys revoke --dry-run crawler\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"
 	return c
 }
@@ -60,7 +64,7 @@ func revokeCommand(e *cli.Env, find func(context.Context, *api.Client, string) (
 			const text = "%s revoked, and its work is stopped (tasks: %d, batches: %d, waiting webhooks: %d)\n"
 			fmt.Fprintf(e.Stdout, text, id, s.Tasks, s.Batches, s.Webhooks)
 		default:
-			fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %[1]s)\n", id)
+			fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue%s (ecsctl tasks ls --owner %[1]s)\n", id, exception(k))
 		}
 		if k.Dependents == nil {
 			e.Say("warning: the cluster is too old to list what depends on the key, such as its schedules, which stop")
@@ -73,6 +77,14 @@ func revokeCommand(e *cli.Env, find func(context.Context, *api.Client, string) (
 		}
 		return nil
 	})
+}
+
+// exception completes the statement that the tasks of a revoked key continue.
+func exception(k *api.Key) string {
+	if k.Dependents == nil || k.Dependents.Withheld.Count() == 0 {
+		return ""
+	}
+	return ", except as listed below"
 }
 
 // isOnlyAdmin reports whether the cluster would refuse to revoke a key because no other admin key is valid.
@@ -105,8 +117,12 @@ func printDependents(w io.Writer, k *api.Key) {
 	}
 	if d.Work != (api.StoppedWork{}) && k.Stopped == nil {
 		const text = "tasks: %d, batches: %d, waiting webhooks: %d"
-		section("Unfinished work, which only --stop ends:",
+		section("Unfinished work, which --stop ends:",
 			[]string{fmt.Sprintf(text, d.Work.Tasks, d.Work.Batches, d.Work.Webhooks)})
+	}
+	if d.Withheld.Count() > 0 && k.Stopped == nil {
+		empty = false
+		printWithheld(w, d.Withheld, k.Team != "")
 	}
 	if k.Team != "" {
 		section("Schedules that stop until a team-mate runs `ecsctl schedules adopt NAME`:", d.Schedules)

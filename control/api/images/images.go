@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/control/api/route"
+	"ecs/control/auth/revoked"
 	"ecs/control/codec"
 	"ecs/control/dispatch"
 	"ecs/control/intake"
@@ -76,6 +77,9 @@ func (h *Resource) warm(w http.ResponseWriter, r *route.Request) error {
 	}
 	if prewarm.Count > 0 && prewarm.Owner != r.Caller.Owner {
 		return route.Refusal(api.CodeBadRequest, "another owner's request can only be removed, with a count of 0")
+	}
+	if r.Caller.Key != r.Caller.Owner {
+		prewarm.SubmittedBy = r.Caller.Key
 	}
 	if err := h.State.Sync(r.Context()); err != nil { // the ceilings or the requests may have changed a moment ago
 		return err
@@ -161,6 +165,14 @@ func (h *Resource) prewarmNotes(images []api.Image) []string {
 	case capacity.Fits < capacity.Requested:
 		notes = append(notes, fmt.Sprintf("%d warm containers are requested, but when they are distributed round-robin, the nodes have capacity for only %d: %s",
 			capacity.Requested, capacity.Fits, capacityAdvice(capacity)))
+	}
+	sn := h.State.Snapshot()
+	for _, image := range images {
+		for _, w := range sn.PrewarmsOf(image.Image) {
+			if why := revoked.WhyPrewarm(sn, w); why != "" {
+				notes = append(notes, fmt.Sprintf("the request of %s for %s has no effect: %s", w.Owner, image.Image, why))
+			}
+		}
 	}
 	if absent := missingImages(images); absent != "" {
 		notes = append(notes, fmt.Sprintf("no node has reported that it has %s yet; the nodes that need it pull it, with the credentials from `ecsctl images login` if there are any. "+

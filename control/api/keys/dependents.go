@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/control/auth/revoked"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"
@@ -12,7 +13,7 @@ import (
 // dependentsOf lists what depends on a key, whether or not it is revoked.
 func dependentsOf(sn *state.Snapshot, k *access.Key, now time.Time) *api.KeyDependents {
 	work := sn.WorkOf(k.ID)
-	d := &api.KeyDependents{Keys: keysKnownTo(sn, k),
+	d := &api.KeyDependents{Keys: keysKnownTo(sn, k), Withheld: revoked.WorkOf(sn, k.ID),
 		Work: api.StoppedWork{Tasks: work.Tasks, Batches: work.Batches, Webhooks: work.Deliveries}}
 	for _, s := range schedulesOf(sn, k.Owner()) {
 		if access.Covers(k.ID, s.Input.Template.Submitter()) {

@@ -8,10 +8,12 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"ecs/control/api/route"
 	"ecs/control/auth/idtoken"
+	"ecs/control/auth/revoked"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -43,8 +45,12 @@ func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	old := ruleNamed(h.State.Snapshot(), k.Name)
-	if err := h.protectSchedules(r, old, &k); err != nil {
-		return err
+	var withheld api.WithheldWork
+	if old != nil && !old.GrantsSame(&k) {
+		withheld = revoked.WorkOf(h.State.Snapshot(), old.ID)
+		if err := h.protectWork(r, old, withheld); err != nil {
+			return err
+		}
 	}
 	if err := h.changeEvenOwnAccess(r, state.PutAccessRule{Key: k}, "store the access rule "+k.Name); err != nil {
 		return err
@@ -55,7 +61,7 @@ func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
 	}
 	answer := renderRule(stored)
 	if old != nil && old.ID != stored.ID {
-		answer.Replaced = old.ID
+		answer.Replaced, answer.Withheld = old.ID, withheld
 	}
 	r.Details = append(r.Details, slog.String("key", answer.Key), slog.String("replaced", answer.Replaced))
 	if k.Rule.Audience == gcloudAudience {
@@ -65,25 +71,33 @@ func (h *Resource) setRule(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, answer)
 }
 
-// protectSchedules refuses a change of a rule that would stop schedules, unless the caller has confirmed it. Changing
-// the rule back would not restart them. old may be nil.
-func (h *Resource) protectSchedules(r *route.Request, old, changed *access.Key) error {
+// protectWork refuses to replace a rule if that would stop schedules or other work, unless the caller has confirmed it.
+// Changing the rule back would not restart them.
+func (h *Resource) protectWork(r *route.Request, old *access.Key, withheld api.WithheldWork) error {
 	confirmed, err := r.Bool("replace")
-	if err != nil || confirmed || old == nil || old.GrantsSame(changed) {
+	if err != nil || confirmed {
 		return err
 	}
-	count := 0
+	schedules := 0
 	for s := range h.State.Snapshot().Schedules().All() {
 		if access.Covers(old.ID, s.Input.Template.Submitter()) {
-			count++
+			schedules++
 		}
 	}
-	if count == 0 {
+	var stopped []string
+	if schedules > 0 {
+		stopped = append(stopped, fmt.Sprintf("its people's schedules (%d) until they adopt them", schedules))
+	}
+	if withheld.Count() > 0 {
+		const text = "its people's work that uses stored secrets, identity tokens or registry credentials (%d)"
+		stopped = append(stopped, fmt.Sprintf(text, withheld.Count()))
+	}
+	if stopped == nil {
 		return nil
 	}
-	const text = "the rule exists with other terms, and changing it would stop its people's schedules (%d) until they " +
-		"adopt them; to admit more people, add a rule with another name, and to change this one, add --replace"
-	return route.Refusal(api.CodeInvalidTask, fmt.Sprintf(text, count))
+	const text = "the rule exists with other terms, and changing it would stop %s; " +
+		"to admit more people, add a rule with another name, and to change this one, add --replace"
+	return route.Refusal(api.CodeInvalidTask, fmt.Sprintf(text, strings.Join(stopped, ", and ")))
 }
 
 func ruleNamed(sn *state.Snapshot, name string) *access.Key {
@@ -101,6 +115,13 @@ func (h *Resource) block(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
+	if err := h.State.Sync(r.Context()); err != nil {
+		return err
+	}
+	var withheld api.WithheldWork
+	if !b.Stopped { // The batches may have ended by the time of the answer.
+		withheld = revoked.WorkOfPerson(h.State.Snapshot(), b.Person)
+	}
 	if err := h.setBlock(r, b); err != nil {
 		return err
 	}
@@ -109,7 +130,9 @@ func (h *Resource) block(w http.ResponseWriter, r *route.Request) error {
 			b = *stored
 		}
 	}
-	return route.WriteJSON(w, http.StatusOK, renderBlock(&b))
+	answer := renderBlock(&b)
+	answer.Withheld = withheld
+	return route.WriteJSON(w, http.StatusOK, answer)
 }
 
 // unblock serves DELETE /v2/access/blocks.

@@ -56,6 +56,21 @@ func Headers(box Box, stored state.Secrets, t *task.Task, tokens map[string]stri
 	return h
 }
 
+// OwnHeaders is like Headers, for a task that gets neither stored secrets nor identity tokens. Requests to the hosts
+// whose headers need one are refused with the reason why.
+func OwnHeaders(box Box, t *task.Task, why string) *task.Headers {
+	h := Headers(box, state.Secrets{}, t, nil)
+	if h == nil || why == "" {
+		return h
+	}
+	for host, headers := range h.ByHost {
+		if headers.Missing != "" {
+			h.ByHost[host] = task.HostHeaders{Missing: why}
+		}
+	}
+	return h
+}
+
 // Sources returns the stored secrets on which the Headers of a task depend, with nil for each that is missing. A change of one of them
 // changes its pointer.
 func Sources(stored state.Secrets, t *task.Task) (all []*state.Secret) {

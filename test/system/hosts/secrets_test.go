@@ -24,6 +24,7 @@ func TestStoredSecrets(t *testing.T) {
 	v := newVault(t)
 	v.step(t, "variables", variables)
 	v.step(t, "resume with a variable", resumeWithAVariable)
+	v.step(t, "person leaves", personLeaves)
 	v.step(t, "other team", otherTeam)
 	v.step(t, "audit", audit)
 	v.step(t, "programs", programs)

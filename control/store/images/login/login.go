@@ -47,11 +47,7 @@ func For(box Opener, sn *state.Snapshot, node task.NodeID, owner, image string) 
 	if n == nil || len(sn.Images().Logins(owner)) == 0 {
 		return nil, nil
 	}
-	// The agent's default registry applies to an image name without a registry. An agent that is too old to report its default gets no login
-	// for such a name, because it might send the password to the wrong registry.
-	names := codec.Registries{Default: cmp.Or(n.Attributes[api.AttributeDefaultRegistry], "not known")}
-	registry, _, _ := strings.Cut(names.RepositoryOf(image), "/")
-	l := sn.Images().Login(owner, codec.LoginHost(registry))
+	l := find(sn, n.Attributes[api.AttributeDefaultRegistry], owner, image)
 	if l == nil {
 		return nil, nil
 	}
@@ -61,7 +57,33 @@ func For(box Opener, sn *state.Snapshot, node task.NodeID, owner, image string) 
 		err = proto.Unmarshal(plain, &m)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the credentials for %s: %w", registry, err)
+		return nil, fmt.Errorf("open the credentials for %s: %w", l.Registry, err)
 	}
 	return wire.ToSecrets(&m).Auth, nil
+}
+
+// Applies reports whether For would return credentials for any node.
+func Applies(sn *state.Snapshot, owner, image string) bool {
+	if len(sn.Images().Logins(owner)) == 0 {
+		return false
+	}
+	defaults := map[string]bool{"": true}
+	for n := range sn.Nodes() {
+		defaults[n.Attributes[api.AttributeDefaultRegistry]] = true
+	}
+	for registry := range defaults {
+		if find(sn, registry, owner, image) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// find returns the owner's login for an image, or nil. The agent's default registry applies to an image name without a
+// registry. An agent that is too old to report its default gets no login for such a name, because it might send the
+// password to the wrong registry.
+func find(sn *state.Snapshot, defaultRegistry, owner, image string) *state.Login {
+	names := codec.Registries{Default: cmp.Or(defaultRegistry, "not known")}
+	registry, _, _ := strings.Cut(names.RepositoryOf(image), "/")
+	return sn.Images().Login(owner, codec.LoginHost(registry))
 }
