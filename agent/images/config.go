@@ -12,6 +12,7 @@ import (
 	"ecs/agent/disk"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/unpackstore"
+	"ecs/internal/localimage"
 	"ecs/internal/registry"
 	"ecs/internal/task"
 )
@@ -38,7 +39,7 @@ type Config struct {
 	Insecure []string
 	// Local names the images in the engine that tasks may run. All others that the agent has not fetched count as
 	// absent.
-	Local LocalNames
+	Local localimage.Names
 	// Platform is the platform that images must have, such as "linux/amd64". The default is Linux on this machine's
 	// architecture.
 	Platform string

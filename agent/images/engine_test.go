@@ -20,6 +20,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
 	"ecs/agent/runtime/docker"
+	"ecs/internal/localimage"
 	"ecs/internal/task"
 	"ecs/internal/telemetry/measure"
 	"ecs/test/fake/layers"
@@ -63,7 +64,7 @@ func (e engine) removeLater(t *testing.T, ref string) {
 }
 
 func (e engine) images(change func(*images.Config)) *images.Images {
-	all, _ := images.ParseLocalNames([]string{"allow"})
+	all, _ := localimage.Parse([]string{"allow"})
 	cfg := images.Config{Store: e, Local: all, Repository: docker.StoredRepository(e.cluster, "n1"),
 		Log: slog.New(slog.DiscardHandler), Metrics: measure.Discard()}
 	if change != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
+	"ecs/internal/localimage"
 	"ecs/internal/task"
 )
 
@@ -94,7 +95,7 @@ func TestTheEnginesOwnPullHasLimits(t *testing.T) {
 
 func TestAnImageStaysTheOperatorsIfTheEnginePullsItAgain(t *testing.T) {
 	behindAProxy(t, func(t *testing.T, b *bench, engine *proxiedStore) {
-		b.Images = b.images(t, func(c *Config) { c.Store, c.Local = engine, LocalNames{} })
+		b.Images = b.images(t, func(c *Config) { c.Store, c.Local = engine, localimage.Names{} })
 		operators := "far.test/operators@" + proxiedDigest
 		b.store.Put(operators, runtime.NodeImage{ID: "sha256:pulled"})
 		pulls := 0

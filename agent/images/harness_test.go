@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"ecs/agent/runtime"
+	"ecs/internal/localimage"
 	"ecs/internal/task"
 	"ecs/internal/telemetry/measure"
 	"ecs/test/fake/imagestore"
@@ -117,9 +118,9 @@ func (b *bench) images(t *testing.T, change func(*Config)) *Images {
 }
 
 // named returns the result of the setting local_images.
-func named(t testing.TB, entries ...string) LocalNames {
+func named(t testing.TB, entries ...string) localimage.Names {
 	t.Helper()
-	names, err := ParseLocalNames(entries)
+	names, err := localimage.Parse(entries)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -152,7 +152,7 @@ func New(cfg Config) *Images {
 	i := &Images{cfg: cfg, damage: damage.Open(checksums, cfg.Log), refusedTasks: newLRU[task.ID, struct{}]()}
 	unpacked := cfg.Direct.Layers()
 	i.catalog = cache.Open(cache.Config{Engine: cfg.Store, Unpacked: unpacked, Damage: i.damage,
-		Repository: cfg.Repository, Offered: cfg.Local.hasRepository, Dir: cfg.Dir, Log: cfg.Log})
+		Repository: cfg.Repository, Offered: cfg.Local.HasRepository, Dir: cfg.Dir, Log: cfg.Log})
 	i.collector = cache.NewCollector(i.catalog)
 	i.fetcher = fetch.New(fetch.Config{Catalog: i.catalog, Engine: cfg.Store, Unpacked: unpacked, Damage: i.damage,
 		Disk: cfg.Disk, Concurrency: cfg.Concurrency, Log: cfg.Log, Metrics: cfg.Metrics})
@@ -207,7 +207,7 @@ func (i *Images) find(ctx context.Context, q Request) (runtime.Image, error) {
 	image, err := i.remote.ensure(ctx, ref, q)
 	if err != nil {
 		err = mentionPin(explain(ctx, ref, err), q.Pin)
-		return runtime.Image{}, i.cfg.Local.mention(err, ref, q)
+		return runtime.Image{}, i.cfg.mentionLocal(err, ref, q)
 	}
 	return image, nil
 }
@@ -225,7 +225,7 @@ func (i *Images) Present(ctx context.Context) []string {
 	}
 	names := map[string]bool{}
 	for _, tag := range slices.DeleteFunc(tags, task.IsStoredImage) {
-		if ref, err := i.cfg.parse(tag); err == nil && i.cfg.Local.hasTag(ref.local[0]) {
+		if ref, err := i.cfg.parse(tag); err == nil && i.cfg.Local.HasTag(ref.local[0]) {
 			names[tag] = true
 			names[ref.local[0]] = true
 		}

@@ -19,6 +19,7 @@ import (
 	dockerregistry "github.com/docker/docker/api/types/registry"
 
 	"ecs/agent/images"
+	"ecs/internal/localimage"
 	"ecs/internal/task"
 )
 
@@ -221,7 +222,7 @@ func TestRemovingTheAgentsCopyLeavesTheOperatorsImage(t *testing.T) {
 	said, err := e.client.ImagePull(t.Context(), byDigest, image.PullOptions{})
 	drain(t, said, err)
 	e.removeLater(t, byDigest)
-	i := e.images(func(c *images.Config) { c.Local = images.LocalNames{} })
+	i := e.images(func(c *images.Config) { c.Local = localimage.Names{} })
 	if _, err := ask(t, i, byDigest, nil); err != nil {
 		t.Fatal(err)
 	}

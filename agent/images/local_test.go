@@ -9,61 +9,9 @@ import (
 	"testing"
 
 	"ecs/agent/runtime"
+	"ecs/internal/localimage"
 	"ecs/internal/task"
 )
-
-func TestWhichImagesTheSettingNames(t *testing.T) {
-	for setting, want := range map[string]struct{ named, others string }{
-		"":                     {"", "app r.test/app:1"},
-		"deny":                 {"", "app deny"},
-		"allow":                {"app r.test:5000/a/b:1", ""},
-		"*":                    {"app r.test:5000/a/b:1", ""},
-		"app":                  {"app app:1 library/app:2 index.docker.io/app", "apps team/app r.test/app app/x"},
-		"app:1,b:2":            {"docker.io/library/app:1 b:2", "app app:10 app:2"},
-		"app:1.*":              {"app:1.2", "app:1 app:102"},
-		"index.docker.io/app":  {"app", "team/app"},
-		"docker.io/*":          {"app team/app", "r.test/app"},
-		"team/*":               {"team/app team/a/b:1", "team teams/app r.test/team/app"},
-		"localhost/app":        {"localhost/app:1", "app docker.io/localhost/app"},
-		"r.test:5000/app":      {"r.test:5000/app:1", "r.test/app r.test:5000/app2 rxtest:5000/app"},
-		"r.test:*/app:stable":  {"r.test:5000/app:stable", "r.test:5000/app"},
-		"*:public,*/team/tool": {"app:public r.test/a:public r.test/team/tool team/tool", "app r.test/public"},
-	} {
-		names := named(t, strings.FieldsFunc(setting, func(r rune) bool { return r == ',' })...)
-		for wanted, all := range map[bool]string{true: want.named, false: want.others} {
-			for image := range strings.FieldsSeq(all) {
-				ref, err := Config{}.parse(image)
-				if got := len(names.namesOf(ref)) > 0; err != nil || got != wanted {
-					t.Errorf("%q names %s: got %t, %v", setting, image, got, err)
-				}
-			}
-		}
-	}
-}
-
-func TestBadNamesOfLocalImagesAreRefused(t *testing.T) {
-	hash := strings.Repeat("ab", 32)
-	for _, entry := range []string{"App", "app 1", "app:", "app?", "app@sha256:" + hash, hash, "sha256:" + hash, "deny"} {
-		if _, err := ParseLocalNames([]string{"good", entry}); err == nil || !strings.Contains(err.Error(), entry) {
-			t.Errorf("%s: got %v, want an error that names it", entry, err)
-		}
-	}
-}
-
-func FuzzLocalNames(f *testing.F) {
-	for _, seed := range []string{"app", "r.test:5000/a/b:1", "index.docker.io/a", "Host/a", "[::1]:5000/a", "a/*:*"} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, entry string) {
-		names, err := ParseLocalNames([]string{entry})
-		if err != nil || entry == denyAll || strings.Contains(entry, "*") {
-			return
-		}
-		if ref, err := (Config{}).parse(entry); err != nil || !names.hasTag(ref.local[0]) {
-			t.Errorf("%q does not name itself: %v", entry, err)
-		}
-	})
-}
 
 // Two nodes get the same random requests. The engine of only one has the operator's images, which are not named.
 func TestAnUnnamedImageMakesNoDifference(t *testing.T) {
@@ -127,7 +75,7 @@ func TestOnlyTheAgentsOwnImagesStayUsableAfterAnUpgrade(t *testing.T) {
 		}
 		b.Images.close()
 		writeFile(t, filepath.Join(b.dir, "engine-images.json"), "{"+strings.Join(entries, ",")+"}")
-		b.Images = b.images(t, func(c *Config) { c.Insecure, c.Dir, c.Local = []string{b.host}, b.dir, LocalNames{} })
+		b.Images = b.images(t, func(c *Config) { c.Insecure, c.Dir, c.Local = []string{b.host}, b.dir, localimage.Names{} })
 		if got := b.Present(t.Context()); !slices.Equal(got, []string{"agents"}) {
 			t.Errorf("got %v as present, want only the agent's image", got)
 		}

@@ -132,7 +132,7 @@ func (r *remoteImages) checkPlatform(ref reference, image runtime.NodeImage) err
 //
 // With a pin, only the pinned image counts, and it may have lost the tag.
 func (r *remoteImages) local(ctx context.Context, ref reference, pin task.ImagePin) (_ runtime.Image, found bool, _ error) {
-	names := r.cfg.Local.namesOf(ref)
+	names := r.cfg.localNames(ref)
 	if len(names) == 0 {
 		return runtime.Image{}, false, nil
 	}
@@ -159,7 +159,7 @@ func (r *remoteImages) local(ctx context.Context, ref reference, pin task.ImageP
 // still confirm that the task may use the image, because it may have been pulled with someone else's credentials.
 func (r *remoteImages) withoutPull(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
 	if !r.catalog.Has(func(repository, _ string) bool { return repository == ref.repository() }) {
-		if !r.cfg.Local.hasRepository(ref.repository()) {
+		if !r.cfg.Local.HasRepository(ref.repository()) {
 			return runtime.Image{}, notOnNode(ref, nil)
 		}
 		held, err := r.cfg.Store.HasRepository(ctx, ref.repository())

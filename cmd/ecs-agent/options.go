@@ -15,13 +15,13 @@ import (
 
 	"ecs/agent"
 	"ecs/agent/health"
-	"ecs/agent/images"
 	"ecs/agent/runtime/cdi"
 	"ecs/agent/runtime/dataset"
 	"ecs/agent/runtime/direct"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
 	"ecs/internal/gce"
+	"ecs/internal/localimage"
 	"ecs/internal/netguard"
 	"ecs/internal/node"
 	"ecs/internal/pki"
@@ -80,7 +80,7 @@ type given struct {
 	nameServers  []netip.AddrPort
 	repositories []gce.Repository
 	datasets     []dataset.Setting
-	localNames   images.LocalNames
+	localNames   localimage.Names
 }
 
 func (o *options) define(fs *flag.FlagSet) {
@@ -176,7 +176,7 @@ func (o *options) check() error {
 	if o.datasets, err = dataset.ParseSettings(o.datasetList); err != nil {
 		faults = append(faults, fmt.Errorf("--datasets: %w", err))
 	}
-	if o.localNames, err = images.ParseLocalNames(o.localImages); err != nil {
+	if o.localNames, err = localimage.Parse(o.localImages); err != nil {
 		faults = append(faults, fmt.Errorf("--local-images %w", err))
 	}
 	for _, dir := range o.cdiFiles() {

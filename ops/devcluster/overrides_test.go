@@ -55,6 +55,24 @@ func TestSettingsReachTheirDaemonsAlsoLaterOnes(t *testing.T) {
 	}
 }
 
+func TestAnAgentOfAnEarlierClusterKeepsItsLocalImages(t *testing.T) {
+	c := &cluster{dir: t.TempDir(), Nodes: []node{{Name: "a1", Role: roleAgent}}}
+	if err := os.Mkdir(c.path("a1"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{"name: a1": "allow", "name: a1\nlocal_images: deny": "deny"} {
+		if err := os.WriteFile(c.path("a1", configFile), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.addLocalImages(); err != nil {
+			t.Fatal(err)
+		}
+		if got := settingsOf(t, c.dir, "a1")[localImages]; got != want {
+			t.Errorf("%q: got %v, want %s", text, got, want)
+		}
+	}
+}
+
 func TestUselessSettingsAreRefusedWithARemedy(t *testing.T) {
 	for text, want := range map[string]string{
 		"hosts_dns=127.0.0.1": "TARGET.NAME=VALUE", "agents.team=a": "TARGET is", "agent.egress": "TARGET.NAME=VALUE",

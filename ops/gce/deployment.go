@@ -12,6 +12,7 @@ import (
 
 	"ecs/internal/gce"
 	"ecs/internal/lazy"
+	"ecs/internal/localimage"
 )
 
 // Deployment describes a cluster on Google Compute Engine: the content of a
@@ -208,6 +209,9 @@ func (d *Deployment) checkNames() error {
 	}
 	if !slices.Contains([]string{"", runtimeAuto, runtimeDocker}, d.Runtime) {
 		faults = append(faults, fmt.Errorf("runtime %q: want %s or %s", d.Runtime, runtimeAuto, runtimeDocker))
+	}
+	if _, err := localimage.Parse(d.LocalImages); err != nil {
+		faults = append(faults, fmt.Errorf("local_images %w", err))
 	}
 	faults = append(faults, d.checkEgress())
 	return errors.Join(faults...)

@@ -43,6 +43,7 @@ func TestFaultsOfADescriptionNameLineAndCause(t *testing.T) {
 		`{` + least + `, "zones": ["us-east1-b"]}`:                                     "us-east1-b is not in the region europe-west1",
 		`{` + least + `, "zones": "europe-west1-b,europe-west1-b,europe-west1-c"}`:     "given twice",
 		`{` + least + `, "runtime": "crun"}`:                                           "want auto or docker",
+		`{` + least + `, "local_images": ["App"]}`:                                     "want a name such as",
 		`{` + least + `, "egress_allow": ["db"]}`:                                      "want an IPv4 address",
 		`{` + least + `, "egress_allow": ["10.0.0.0/8"]}`:                              "the cluster's own subnet",
 		`{` + least + `, "name": "My cluster"}`:                                        "lower-case",
