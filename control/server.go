@@ -205,7 +205,7 @@ func (s *Server) createAPI() {
 	}
 	s.sandboxes = sandbox.New(sandbox.Config{State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Images: s.images,
 		Agents: s.relay, Saves: relay.Saves{Relay: s.relay, Zstd: func() bool { return s.peers.Snapshot().LogVersion() >= state.LogVersionZstd }},
-		Limits: tunnel.DefaultLimits, Memory: memory, Log: cfg.Log})
+		Space: s.monitor.Space, Limits: tunnel.DefaultLimits, Memory: memory, Log: cfg.Log})
 
 	services := api.Services{
 		State: current, Change: s.peers.Change, Admission: admission, Tasks: s.intake, Queue: s.intake, Sandboxes: s.sandboxes,

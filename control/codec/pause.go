@@ -13,7 +13,9 @@ import (
 // parsePausing reads the members that say when a sandbox is paused and resumed. s.Idle and s.Timeouts must be set already.
 func parsePausing(o *strictjson.Fields, s *task.Spec) {
 	switch o.Text("on_deadline") {
-	case "", api.OnDeadlineEnd:
+	case "":
+		s.PauseByDefault = s.Idle
+	case api.OnDeadlineEnd:
 	case api.OnDeadlinePause:
 		s.PauseAtDeadline = true
 	default:
@@ -86,6 +88,9 @@ func renderOnDeadline(s *task.Spec) string {
 func renderPause(v *api.Task, t *task.Task) {
 	v.Moves, v.PauseError, v.ForkOf = t.Moves, t.PauseError, string(t.ForkOf)
 	v.SaveError = t.SaveError
+	if v.Spec.PauseByDefault = t.PausesByDefault(); v.Spec.PauseByDefault {
+		v.Spec.OnDeadline = api.OnDeadlinePause
+	}
 	if t.Saved != nil {
 		v.SavedAt = t.Saved.At
 	}
@@ -94,6 +99,7 @@ func renderPause(v *api.Task, t *task.Task) {
 	}
 	if p := t.Paused; p != nil {
 		v.Paused = &api.Pause{Since: p.Since, Expires: t.Expires(), SavedAt: t.Saved.At, Cause: string(p.Cause), Reason: p.Reason}
+		v.Paused.Unasked = t.PausedUnasked()
 		v.WaitingBecause = p.Explain()
 	}
 }

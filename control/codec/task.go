@@ -30,7 +30,9 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 	}
 	v.KeyName = KeyName(sn, cmp.Or(t.SubmittedBy, t.Owner))
 	v.ImageDigest = t.Spec.Stored.Digest
-	v.Warning = strings.Join(hint.Warnings(&t.Spec), "; also, ")
+	for _, warning := range hint.Warnings(&t.Spec) {
+		AddWarning(&v, warning)
+	}
 	renderPause(&v, t)
 	if t.State != task.Finished {
 		v.Stopping = string(t.StopAs)
@@ -38,6 +40,14 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 	}
 	renderResult(&v, t)
 	return v
+}
+
+// AddWarning adds a warning, which may be empty, to those of a task.
+func AddWarning(v *api.Task, warning string) {
+	if v.Warning != "" && warning != "" {
+		v.Warning += "; also, "
+	}
+	v.Warning += warning
 }
 
 // RenderWithTimes is like RenderTask, but adds the times of the steps if the task has finished.

@@ -21,6 +21,7 @@ func RenderDay(d state.Day) string { return d.Start().Format(time.DateOnly) }
 // RenderUsage returns the usage of an owner on the days from first to last.
 func RenderUsage(sn *state.Snapshot, owner string, first, last state.Day, withDays bool) api.OwnerUsage {
 	v := api.OwnerUsage{Owner: owner, Name: KeyName(sn, owner), StoredBytes: sn.StoredBy(owner)}
+	v.DefaultPauseBytes, _ = sn.Images().UnaskedBytes(owner)
 	if c := sn.CeilingsOf(owner); c != nil {
 		v.MaxStored = api.Size(c.Stored)
 	}

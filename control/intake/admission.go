@@ -233,6 +233,7 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	if ceilings.NeedsGVisor() && (s.Preset || !s.DeclinesGVisor) { // permit refuses a caller who has declined
 		s.Spec.Isolation = task.IsolationGVisor
 	}
+	s.Spec.PauseByDefault = s.Spec.PauseByDefault && a.Objects.Configured()
 	if s.Retry.Of == nil {
 		fitDefaults(&s.Spec, s.Preset, *cmp.Or(ceilings, &access.Ceilings{}))
 		if s.Preset && s.Spec.AllowSetuid {

@@ -83,7 +83,7 @@ func (l *Lifecycle) keepLastSave(ctx context.Context, id task.ID, pauseLater boo
 // pause is like Pause, but also succeeds if the loss of its container has paused the sandbox.
 func (l *Lifecycle) pause(ctx context.Context, t *task.Task) (*task.Task, error) {
 	t, err := l.currentIdle(ctx, t)
-	for err == nil && (t.Paused == nil || t.PausedByRollback() && t.KeepsDeadline()) { // it may have been moved or placed meanwhile
+	for err == nil && (t.Paused == nil || state.NeedsConfirmation(t)) { // it may have been moved or placed meanwhile
 		if atRest(t) {
 			err = l.Change(ctx, state.PauseWaiting{Task: t.ID, After: t.LastAttempt()}, "pause task "+string(t.ID))
 		} else {

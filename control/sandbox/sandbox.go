@@ -18,6 +18,7 @@ import (
 	"ecs/control/state"
 	"ecs/control/store/images"
 	"ecs/control/view"
+	"ecs/internal/objectstore"
 	"ecs/internal/task"
 )
 
@@ -34,11 +35,13 @@ type Config struct {
 	Admission *intake.Admission
 	Tasks     intake.Changer
 	Images    *images.Service
-	Agents    Agents
-	Saves     pause.Agents
-	Limits    tunnel.Limits
-	Memory    *limit.Budget // limits the memory for results of the code interpreter
-	Log       *slog.Logger
+	// Space returns the space of the object store. It may be nil.
+	Space  func() objectstore.Space
+	Agents Agents
+	Saves  pause.Agents
+	Limits tunnel.Limits
+	Memory *limit.Budget // limits the memory for results of the code interpreter
+	Log    *slog.Logger
 }
 
 // Service holds the parts that work with sandboxes. A control node has one.
@@ -57,7 +60,9 @@ type Service struct {
 func New(cfg Config) *Service {
 	committer := &images.Committer{Images: cfg.Images, Agents: cfg.Saves}
 	s := &Service{Network: &Network{&cfg}}
-	s.Pauses = &pause.Service{State: cfg.State, Change: cfg.Change, Committer: committer, Agents: cfg.Saves, Log: cfg.Log}
+	room := &images.UnaskedRoom{State: cfg.State, Space: cfg.Space,
+		Limit: func() int64 { return int64(cfg.Admission.Policy().MaxDefaultPauses) }}
+	s.Pauses = &pause.Service{State: cfg.State, Change: cfg.Change, Committer: committer, Room: room, Agents: cfg.Saves, Log: cfg.Log}
 	s.Dialer = tunnel.NewDialer(cfg.State, cfg.Agents, cfg.Limits, cfg.Log)
 	s.Lifecycle = &Lifecycle{Config: &cfg, dialer: s.Dialer, pauses: s.Pauses}
 	s.Dialer.Resume, s.Dialer.AskStart = s.Lifecycle.Resume, templates.AskStart

@@ -86,12 +86,11 @@ func (cmd FinishBlob) apply(c *change) Outcome {
 	if c.logVersion >= LogVersionBackups {
 		b.added = c.index
 	}
+	b.Unasked, b.AskedLayers, b.askedUses = b.Unasked && c.logVersion >= LogVersionDefaultPauses, 0, 0
 	if same != nil {
-		b.uses = same.uses
-	} else if limits, _ := c.access.ceilings.Get([]byte(b.Owner)); limits != nil {
-		if room, refusal := roomForImages(b.Owner, storedBy(c.stored.Current(), b.Owner), limits); b.Bytes > room {
-			return Outcome{Err: refusal}
-		}
+		b.uses, b.askedUses, b.Unasked, b.AskedLayers = same.uses, same.askedUses, same.Unasked, same.AskedLayers
+	} else if err := c.refuseBytes(&b); err != nil && !b.Unasked {
+		return Outcome{Err: err}
 	}
 	c.images.countMemory(b.Owner, -upload.memory())
 	c.addBlob(&b)
@@ -165,6 +164,9 @@ func (cmd NameImage) apply(c *change) Outcome {
 	if err := c.images.refuseRecord(n.Owner); err != nil && old == nil {
 		return Outcome{Err: err}
 	}
+	if err := c.askFor(n.Owner, n.Digest); err != nil {
+		return Outcome{Err: err}
+	}
 	n.CreatedAt = c.now
 	c.images.names.Insert(&n)
 	c.countName(&n, 1)
@@ -230,16 +232,21 @@ func (c *change) countName(n *ImageName, sign int) {
 	c.useBlob(n.Owner, n.Digest, sign)
 }
 
-func (c *change) useBlob(owner, digest string, sign int) {
+func (c *change) useBlob(owner, digest string, sign int) { c.countUses(owner, digest, sign, 0) }
+
+// countUses adds to the uses and the askedUses of a blob, and removes the blob with its last use.
+func (c *change) countUses(owner, digest string, uses, askedUses int) {
 	shared := c.images.current().Blob(owner, digest)
 	if shared == nil {
 		return
 	}
 	b := *shared
-	if b.uses += sign; b.Unused() {
+	b.uses += uses
+	b.askedUses += askedUses
+	if b.Unused() {
 		c.removeBlob(shared)
 	} else {
-		c.images.put(&b)
+		c.replaceBlob(shared, &b)
 	}
 }
 
@@ -262,10 +269,10 @@ func (c *change) removeBlob(b *Blob) {
 }
 
 func (c *change) countBlob(b *Blob, sign int) {
-	c.countStored(b.Owner, int64(sign)*b.Bytes)
+	c.countBytes(b, sign)
 	c.images.countMemory(b.Owner, int64(sign)*b.memory())
-	for _, layer := range b.Layers {
-		c.useBlob(b.Owner, layer, sign)
+	for i, layer := range b.Layers {
+		c.countUses(b.Owner, layer, sign, sign*b.asksFor(i))
 	}
 }
 

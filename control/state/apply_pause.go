@@ -35,8 +35,8 @@ type NotePauseError struct {
 	Reason    string
 }
 
-// PauseWaiting pauses a sandbox that has saved files and waits for a node. A sandbox that a rollback has paused is kept for
-// as long as if its owner had paused it. Any other task stays as it is.
+// PauseWaiting pauses a sandbox that has saved files and waits for a node. A sandbox that a rollback or the default has
+// paused is kept for as long as if its owner had paused it. Any other task stays as it is.
 type PauseWaiting struct {
 	Task  task.ID
 	After int // the number of its last attempt, so that a late repetition has no effect
@@ -73,8 +73,14 @@ func (cmd NoteSaved) apply(c *change) Outcome {
 	case t.Saved == nil && !c.images.hasRoom(t.Owner, savedMemory(t)):
 		return refuse(task.CodeTooMany, access.OwnerText(t.Owner)+" has too many saved sandboxes and images: end some with `ecsctl kill`, or use `ecsctl images rm`")
 	}
+	if err := c.countSave(t, cmd, image); err != nil {
+		return Outcome{Err: err}
+	}
 	next := *t
 	next.Saved, next.SaveError = cmd.replacing(t.Saved, image, c.now), ""
+	if t.Spec.PauseByDefault {
+		next.Saved.EarlierPause = t.Saved.PausedFor()
+	}
 	if t.Recovery == task.RecoveryClaimed {
 		next.Recovery = task.RecoverySaved
 	}
@@ -133,11 +139,8 @@ func (cmd NotePauseError) apply(c *change) Outcome {
 
 func (cmd PauseWaiting) apply(c *change) Outcome {
 	t := c.task(cmd.Task)
-	if t != nil && t.PausedByRollback() && t.KeepsDeadline() && t.LastAttempt() == cmd.After {
-		next := *t
-		keepPaused(&next)
-		c.put(t, &next)
-		return Outcome{Task: &next}
+	if t != nil && NeedsConfirmation(t) && t.LastAttempt() == cmd.After {
+		return c.confirmPause(t)
 	}
 	if t == nil || t.State != task.Pending || t.Saved == nil || t.Paused != nil || t.LastAttempt() != cmd.After {
 		return Outcome{Task: t, Existed: true}

@@ -261,8 +261,8 @@ func (cmd Stop) apply(c *change) Outcome {
 		switch kept := c.outlivesDeadline(t, cmd.Missed); {
 		case kept != nil:
 			return Outcome{Task: kept, Existed: kept == t}
-		case t.Paused != nil && !t.KeepsDeadline():
-			cmd.Reason = fmt.Sprintf("it was paused for its limit of %v (timeouts.paused), so its files were deleted", t.Expires().Sub(t.Paused.Since))
+		case t.Paused != nil && (!t.KeepsDeadline() || t.PausesByDefault()):
+			cmd.Reason = expiredReason(t)
 		case !t.MovedDeadline.IsZero():
 			cmd.Reason = cmp.Or(cmd.Reason, "the deadline that the task's owner had set was reached")
 		}

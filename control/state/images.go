@@ -41,6 +41,13 @@ type Blob struct {
 	// NeedsHoles is the value of task.StoredImage.NeedsHoles for the tasks that run the image.
 	NeedsHoles bool
 
+	// Unasked means that the blob was stored for a pause by default, so that it does not count towards stored bytes.
+	// A layer that images have counts if one of them asks for it. An image with Unasked asks only for its lowest
+	// AskedLayers layers, and askedUses counts the images that ask for a layer.
+	Unasked     bool
+	AskedLayers int
+	askedUses   int
+
 	// uses counts the configurations that have this layer, or the names, unfinished tasks and unfinished batches that
 	// have this image. The blob is removed with its last use.
 	uses int
@@ -86,6 +93,8 @@ type imageIndexes struct {
 	builds         tree.Index[*Build]
 	memoryOf       map[string]int64 // of the records of each owner, in bytes
 	memory         int64
+	unasked        tree.Index[Stored] // see Images.UnaskedBytes
+	allUnasked     int64
 }
 
 func newImageIndexes() imageIndexes {
@@ -102,15 +111,18 @@ func newImageIndexes() imageIndexes {
 		}),
 		builds:   tree.NewIndex(degree, buildIsBefore),
 		memoryOf: make(map[string]int64),
+		unasked:  tree.NewIndex(smallDegree, Stored.less),
 	}
 }
 
 func (x *imageIndexes) current() Images {
-	return Images{x.byID.Current(), x.byDigest.Current(), x.names.Current(), x.logins.Current(), x.builds.Current()}
+	return Images{x.byID.Current(), x.byDigest.Current(), x.names.Current(), x.logins.Current(), x.builds.Current(),
+		x.unasked.Current(), x.allUnasked}
 }
 
 func (x *imageIndexes) publish() Images {
-	return Images{x.byID.Publish(), x.byDigest.Publish(), x.names.Publish(), x.logins.Publish(), x.builds.Publish()}
+	return Images{x.byID.Publish(), x.byDigest.Publish(), x.names.Publish(), x.logins.Publish(), x.builds.Publish(),
+		x.unasked.Publish(), x.allUnasked}
 }
 
 // Images are the stored images, the builds and the logins of all owners. Its methods return nil for what does not exist.
@@ -119,6 +131,8 @@ type Images struct {
 	names          tree.Sorted[*ImageName]
 	logins         tree.Sorted[*Login]
 	builds         tree.Sorted[*Build]
+	unasked        tree.Sorted[Stored]
+	allUnasked     int64
 }
 
 // Images returns the stored images and the logins.

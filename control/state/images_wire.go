@@ -59,14 +59,15 @@ func imagesFromWire(m *ecsv1.Command) Command {
 func fromBlob(b *Blob) *ecsv1.Blob {
 	return &ecsv1.Blob{Id: b.ID, Owner: b.Owner, Digest: b.Digest, Bytes: b.Bytes, ChangedAt: wire.FromTime(b.ChangedAt), Lost: b.Lost,
 		Unpacked: b.Unpacked, DiffId: b.DiffID, StoredDigest: b.StoredDigest, TarBytes: b.TarBytes, Changes: b.Changes,
-		Layers: b.Layers, Platform: b.Platform, Added: b.added, Holes: b.Holes, NeedsHoles: b.NeedsHoles}
+		Layers: b.Layers, Platform: b.Platform, Added: b.added, Holes: b.Holes, NeedsHoles: b.NeedsHoles,
+		Unasked: b.Unasked, AskedLayers: int32(b.AskedLayers)}
 }
 
 func toBlob(m *ecsv1.Blob) *Blob {
 	return &Blob{ID: m.GetId(), Owner: m.GetOwner(), Digest: m.GetDigest(), Bytes: m.GetBytes(), ChangedAt: wire.ToTime(m.GetChangedAt()), Lost: m.GetLost(),
 		Unpacked: m.GetUnpacked(), DiffID: m.GetDiffId(), StoredDigest: m.GetStoredDigest(), TarBytes: m.GetTarBytes(), Changes: m.GetChanges(),
 		Layers: m.GetLayers(), Platform: m.GetPlatform(), added: m.GetAdded(),
-		Holes: m.GetHoles(), NeedsHoles: m.GetNeedsHoles()}
+		Holes: m.GetHoles(), NeedsHoles: m.GetNeedsHoles(), Unasked: m.GetUnasked(), AskedLayers: int(m.GetAskedLayers())}
 }
 
 func fromImageName(n *ImageName) *ecsv1.ImageName {

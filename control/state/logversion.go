@@ -164,6 +164,9 @@ const LogVersionAccessRules = 10
 // LogVersionGPUs is the first log version with GPUs in a node's capacity, and with a ceiling on them.
 const LogVersionGPUs = 10
 
+// LogVersionDefaultPauses is the first log version with task.Spec.PauseByDefault and Blob.Unasked.
+const LogVersionDefaultPauses = 11
+
 // LogVersionOOMKills is the first log version with task.Spec.AllowOOMKills.
 const LogVersionOOMKills = 11
 

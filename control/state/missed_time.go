@@ -41,7 +41,11 @@ func (c *change) outlivesMissedDeadline(t *task.Task) bool {
 	if c.logVersion < logVersionMissedTime || !t.KeepsDeadline() {
 		return false
 	}
-	return t.Paused.Cause == task.PauseResumeFailed || !c.now.Before(t.Expires())
+	deadline := t.Expires()
+	if t.PausesByDefault() {
+		deadline = deadline.Add(-t.PausedTimeout())
+	}
+	return t.Paused.Cause == task.PauseResumeFailed || !c.now.Before(deadline)
 }
 
 // makeUpTime moves the deadline of a sandbox by the time for which it has been interrupted, as far as its run timeout
@@ -74,7 +78,9 @@ func (c *change) makeUpLostTime(t *task.Task) {
 // renewPause begins the Timeouts.Paused of a paused sandbox again.
 func (c *change) renewPause(t *task.Task) *task.Task {
 	next := *t
-	keepPaused(&next)
+	if !t.KeepsEarlierPause() { // A pause by default gets only its retention again.
+		keepPaused(&next)
+	}
 	c.pause(&next, t.Paused.Cause, strings.TrimSuffix(t.Paused.Reason, renewedNote)+renewedNote)
 	c.put(t, &next)
 	return &next

@@ -22,10 +22,13 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	// No call reaches a resumed sandbox before the state knows that it runs.
 	untouched := t.State == task.Assigned && t.Saved.Attempt < ended.Number
 	missed := c.missedStop(t, r, untouched)
-	if t.StopAs == task.Cancelled || atLimit && !inTime && !missed && !t.Spec.PauseAtDeadline && !t.PauseWanted {
+	// The run limit of such a sandbox is reached only if its pause has failed for the whole allowance.
+	unpaused := r.Outcome == task.TimedOut && t.PausesByDefault()
+	outlivesLimit := inTime || unpaused || missed || t.Spec.PauseAtDeadline || t.PauseWanted || t.KeepsEarlierPause()
+	if t.StopAs == task.Cancelled || atLimit && !outlivesLimit {
 		return false
 	}
-	if onlyInsured(t) && !untouched && !r.Outcome.Infrastructure() {
+	if onlyInsured(t) && !untouched && !unpaused && !r.Outcome.Infrastructure() {
 		return false
 	}
 	if missed {
@@ -159,6 +162,15 @@ func (c *change) outlivesDeadline(t *task.Task, missed bool) *task.Task {
 	return nil
 }
 
+// expiredReason is the reason for the end of a sandbox that has stayed paused until it expired.
+func expiredReason(t *task.Task) string {
+	limit := "timeouts.paused"
+	if t.Spec.PauseByDefault && t.Spec.Timeouts.Paused == 0 && t.PausedTimeout() == t.Spec.Retention {
+		limit = "retention"
+	}
+	return fmt.Sprintf("it was paused for its limit of %v (%s), so its files were deleted", t.PausedTimeout(), limit)
+}
+
 // savedMemory is the Size of those parts of a task that only SetHosts changes from its first save until its end.
 func savedMemory(t *task.Task) int64 {
 	return Size(&task.Task{Key: t.Key, Spec: t.Spec.FromSaved("", "")})
@@ -188,6 +200,8 @@ func ErrPaused(t *task.Task) error {
 	advice := fmt.Sprintf("`ecsctl resume %s` starts it from its saved files", t.ID)
 	if cannotStart(t) {
 		advice = "it stays paused, and cannot resume until that is fixed"
+	} else if t.PausedUnasked() {
+		advice += ", which are kept until " + t.Expires().UTC().Format(time.RFC3339)
 	}
 	return &task.Error{Code: task.CodePaused, Task: t.ID, Message: t.Paused.Reason + "; " + advice}
 }

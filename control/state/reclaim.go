@@ -107,8 +107,11 @@ func (c *change) renewDeadline(t *task.Task, n *task.Node) {
 	if renewed := c.now.Add(min(cmp.Or(t.Spec.Timeouts.Total, task.DefaultIdleTotal), left)); renewed.After(t.Deadline()) {
 		t.MovedDeadline = renewed
 	}
+	if t.PausesByDefault() {
+		return
+	}
 	if t.Spec.Idle && t.Deadline().Sub(c.now) < left && n.Attributes[task.AttributePause] == "true" && c.storeNotes.Prepared != "" {
-		t.Spec.PauseAtDeadline = true
+		t.Spec.PauseAtDeadline, t.Spec.PauseByDefault = true, false
 	}
 }
 

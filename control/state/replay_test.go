@@ -88,6 +88,7 @@ func writeReplay(t *testing.T, name string) string {
 	addImages(m.w, 1)
 	addPauses(m.w, 1)
 	addCleanUps(m.w)
+	addDefaultPauses(m.w, 1)
 	addHostChanges(m.w)
 	addFailedStarts(m.w)
 	addOutage(m.w)

@@ -11,7 +11,7 @@ import (
 // endReason returns the reason for the result of a live attempt. The agent of a sandbox that pauses at its deadline
 // knows only the sum of the run timeout and the time for retries of the pause, which the owner would not recognise.
 func (c *change) endReason(t *task.Task, r *task.Result) string {
-	if c.logVersion < LogVersionCallers || r.Outcome != task.TimedOut || !t.Spec.PauseAtDeadline {
+	if c.logVersion < LogVersionCallers || r.Outcome != task.TimedOut || t.Spec.PauseAllowance() == 0 {
 		return r.Reason
 	}
 	return fmt.Sprintf("it reached its run timeout of %v, and could not be paused in the %v after that",

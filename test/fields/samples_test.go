@@ -65,7 +65,7 @@ var (
 
 // notParsed are the fields of task.Spec that a control node sets itself.
 var notParsed = strings.Fields("Stored.Digest Stored.Platform Stored.Saved Secrets SecretEnvNames HasAuth AwaitReader Resources.PidsReservation HostsVersion " +
-	"Awaited AwaitMachine PauseByDefault Stored.NeedsHoles StoredSecrets.Hosts " +
+	"Awaited AwaitMachine Stored.NeedsHoles StoredSecrets.Hosts " +
 	"Identities.HasDefault Identities.TokenURL Identities.HeadersOnly " +
 	"HeaderRules.Host HeaderRules.Header HeaderRules.Secrets HeaderRules.Sealed Authority")
 

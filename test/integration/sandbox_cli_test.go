@@ -75,8 +75,8 @@ curl -sS --noproxy '*' http://$open/; curl -s --noproxy '*' http://$closed/ || e
 ecsctl tasks deadline $box 1s | grep -c deadline
 wait $!; echo $?`)
 	s.Prints(t, "1\nhello\nclosed\n1\n1\n")
-	if said := s.Errors.String(); !strings.Contains(said, "port 8001") || !strings.Contains(said, "deadline_exceeded") {
-		t.Errorf("got %q, want the closed port and the end of the task", said)
+	if said := s.Errors.String(); !strings.Contains(said, "port 8001") || !strings.Contains(said, "paused at its deadline") {
+		t.Errorf("got %q, want the closed port and the pause of the task", said)
 	}
 }
 
@@ -105,4 +105,30 @@ ecsctl exec -u 12 $box touch /etc/f 2>&1 | grep -c 'try .* -u root'
 ecsctl exec $box dd if=/dev/zero of=/dev/null bs=200M count=1 2>err; echo $? $(grep -c 'memory.*64 \?MiB' err)
 ecsctl kill $box >/dev/null`,
 	).Prints(t, "1\n1\n1\n137 1\n")
+}
+
+func TestASandboxInUseKeepsItsFilesAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	s := sharedCluster(t).Script(t, `box=$(ecsctl run -d --idle -l $GROUP $IMAGE)
+reach_deadline() { ecsctl tasks deadline $1 1s >/dev/null; ecsctl wait $1; }
+ecsctl exec $box sh -c 'echo first >/tmp/notes'
+mkfifo begun; ecsctl exec $box sh -c 'echo; sleep 600' >begun 2>cut & command=$!
+read _ <begun
+reach_deadline $box
+wait $command || grep -c 'files are kept: it was paused at its deadline.*ecsctl resume' cut
+ecsctl exec $box true 2>&1 | grep -c 'paused at its deadline.*ecsctl resume.*kept until'
+ecsctl logs -f $box 2>&1 | grep -c 'paused at its deadline'
+ecsctl tasks show $box | grep -cE '^Expires:.*in (1d|23h|24h)'
+ecsctl resume $box >/dev/null
+ecsctl exec $box sh -c 'echo second >>/tmp/notes'
+ecsctl pause $box >/dev/null; ecsctl resume $box >/dev/null
+ecsctl exec $box sh -c 'echo third >>/tmp/notes'
+reach_deadline $box
+ecsctl tasks show $box | grep -cE '^Expires:.*in (29|30)d'
+ecsctl resume $box >/dev/null
+ecsctl exec $box cat /tmp/notes
+ends=$(ecsctl run -d --idle --on-deadline end -l $GROUP $IMAGE)
+reach_deadline $ends
+ecsctl run -d --idle --output /tmp -l $GROUP $IMAGE 2>&1 | grep -c 'warning: .* deleted at its deadline'`)
+	s.Prints(t, "paused\n1\n1\n1\n1\npaused\n1\nfirst\nsecond\nthird\ndeadline_exceeded\n1\n")
 }

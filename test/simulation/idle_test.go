@@ -35,7 +35,7 @@ func (c stored) wantUndisturbed(when string, boxes ...*api.Sandbox) {
 
 func TestUseKeepsASandboxRunning(t *testing.T) {
 	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
-		ends := c.idleBox(api.TaskRequest{SaveEvery: new(api.Duration(10 * time.Second)), Timeouts: api.Timeouts{Idle: oneMinute}})
+		ends := c.idleBox(api.TaskRequest{SaveEvery: new(api.Duration(10 * time.Second)), OnDeadline: api.OnDeadlineEnd, Timeouts: api.Timeouts{Idle: oneMinute}})
 		pauses := c.idleBox(api.TaskRequest{SaveEvery: new(api.Duration(10 * time.Second)), OnDeadline: api.OnDeadlinePause, Timeouts: api.Timeouts{Idle: oneMinute}})
 		follows := c.idleBox(api.TaskRequest{OnDeadline: api.OnDeadlinePause, AutoResume: true, Timeouts: api.Timeouts{Total: oneMinute}})
 		all := []*api.Sandbox{ends, pauses, follows}
@@ -63,7 +63,7 @@ func TestUseKeepsASandboxRunning(t *testing.T) {
 		}
 		time.Sleep(25 * time.Second)
 		if got := c.get(ends.ID()); got.Outcome != api.OutcomeDeadlineExceeded || !strings.Contains(got.Reason, "idle timeout of 1m") {
-			c.T.Errorf("without on_deadline: got %+v", got)
+			c.T.Errorf("with on_deadline end: got %+v", got)
 		}
 		for box, cause := range map[*api.Sandbox]string{pauses: api.PauseIdle, follows: api.PauseDeadline} {
 			if got := c.get(box.ID()).Paused; got == nil || got.Cause != cause || !strings.Contains(got.Reason, cause) {

@@ -15,7 +15,7 @@ import (
 // in for a periodic save, which the fake engine does not offer.
 func (c moving) savedBox() task.ID {
 	c.T.Helper()
-	box := c.idleBox(api.TaskRequest{})
+	box := c.idleBox(api.TaskRequest{OnDeadline: api.OnDeadlineEnd})
 	_, err := box.Commit(c.T.Context(), "saved:1")
 	c.must(err)
 	id := task.ID(box.ID())

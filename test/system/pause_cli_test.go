@@ -26,7 +26,7 @@ func TestEcsctlPausesResumesAndForks(t *testing.T) {
 		return strings.Fields(stdout)
 	}
 	box := says("run -d --idle --name box --paused-timeout 240h "+harness.Busybox, 0, "")[0]
-	unused := says("run -d --idle --idle-timeout 1s "+harness.Busybox, 0, "")[0]
+	unused := says("run -d --idle --idle-timeout 1s --on-deadline end "+harness.Busybox, 0, "")[0]
 	says("exec box mkdir -p /data/kept", 0, "")
 	says("run -d --name program "+harness.Busybox+" sleep 300", 0, "")
 	says("pause program box", 1, box+` paused, expires .*\(in 10d\).*--idle`)

@@ -118,6 +118,10 @@ func (f *forwarder) run(ctx context.Context, address string, routes []route) err
 		if err == nil {
 			return fmt.Errorf("task %s has finished with the outcome %s", f.task, task.Outcome)
 		}
+		// After the loss of its machine, the next connection may resume the sandbox.
+		if errors.Is(err, &api.Problem{Code: api.CodePaused}) && task.Paused.Cause != api.PauseLost {
+			return fmt.Errorf("forward to task %s: %w", f.task, err)
+		}
 		if p, ok := errors.AsType[*api.Problem](err); ok && (p.Code == api.CodeNotFound || p.Code == api.CodeUnauthorized) {
 			return fmt.Errorf("forward to task %s: %w", f.task, err)
 		}

@@ -28,7 +28,7 @@ type policy struct {
 	network bool
 	hosts   []string      // all that the network reaches; empty: the internet
 	most    int           // containers at once
-	idle    time.Duration // after which an unused sandbox ends
+	idle    time.Duration // after which an unused sandbox is paused or ends
 	gpus    int64         // the most that the assistant may ask for in one container
 	secrets givenSecrets
 	task    api.TaskRequest
@@ -70,7 +70,7 @@ func Command(e *cli.Env) *cobra.Command {
 	memory := flags.String("memory", defaultMemory, "memory `SIZE` of each container")
 	cpus := flags.String("cpus", "", "`N` CPUs for each container, reservation and limit (default: reservation 0.01, limit 1)")
 	flags.IntVar(&p.most, "max-sandboxes", p.most, "at most `N` containers at once")
-	flags.Var(cli.Duration(&p.idle), "idle-timeout", "end a sandbox that is not used for this `DURATION`")
+	flags.Var(cli.Duration(&p.idle), "idle-timeout", "pause a sandbox that is not used for this `DURATION`, or end it if the cluster cannot save it")
 	flags.Var(cli.Duration(&p.answerWithin), "answer-within", "respond to each call within this `DURATION`, before the assistant gives up; a longer command continues")
 	flags.Var(cli.Duration(&p.saveEvery), "save-every", "save the changed files of each sandbox every `DURATION`, which needs an object store; 0: never")
 	c.PreRunE = func(*cobra.Command, []string) error {

@@ -64,7 +64,7 @@ func (t tools) run(ctx context.Context, in runInput) (out runOutput, err error) 
 	until, fresh := in.until(t.boxes.policy), in.Sandbox == ""
 	var box *sandbox
 	if fresh {
-		box, err = t.boxes.open(ctx, in.container, 0) // its files end with the command
+		box, err = t.boxes.open(ctx, in.container, true) // its files end with the command
 	} else {
 		box, err = t.boxes.find(in.Sandbox)
 	}

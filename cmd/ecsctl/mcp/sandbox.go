@@ -31,6 +31,7 @@ type sandbox struct {
 	used     atomic.Int64             // the attempt that got the last command
 	toldOf   atomic.Int64             // the time of the last rollback that the assistant knows of, in Unix nanoseconds
 	refusals refusalNews
+	warning  string // the api.Task.Warning of its submission
 
 	mu       sync.Mutex
 	deadline time.Time // zero until it has been moved
@@ -54,6 +55,7 @@ func submit(ctx context.Context, client *api.Client, r api.TaskRequest, idle tim
 
 func newSandbox(client *api.Client, t *api.Task, submitted time.Time, idle time.Duration) *sandbox {
 	b := &sandbox{Sandbox: client.Sandbox(t.ID), client: client, idle: idle, latest: submitted.Add(time.Duration(t.Spec.Timeouts.Run) - cleanUpWithin)}
+	b.warning = t.Warning
 	b.task.Store(t)
 	return b
 }

@@ -28,7 +28,7 @@ func (p policy) instructions() string {
 		images = "The allowed images are " + strings.Join(p.images, ", ") + "; the first is the default."
 	}
 	return fmt.Sprintf("These tools run commands in Linux containers on a cluster, apart from the user's machine and its files. %s %s "+
-		"Each container has %s of memory. A sandbox ends if it is not used for %s.",
+		"Each container has %s of memory. A sandbox that is not used for %s is paused, or ends if it cannot be saved.",
 		images, p.provisions(), p.task.Resources.Memory, api.Duration(p.idle))
 }
 
@@ -78,14 +78,17 @@ func newSandboxes(client *api.Client, p policy) *sandboxes {
 	return &sandboxes{client: client, policy: p, byID: map[string]*sandbox{}}
 }
 
-// open returns a container for which the cluster has or expects capacity. It may not have started yet.
-func (s *sandboxes) open(ctx context.Context, wanted container, saveEvery time.Duration) (*sandbox, error) {
+// open returns a container for which the cluster has or expects capacity. It may not have started yet. The files
+// of a temporary container are never saved.
+func (s *sandboxes) open(ctx context.Context, wanted container, temporary bool) (*sandbox, error) {
 	r, err := s.policy.request(wanted)
 	if err != nil {
 		return nil, err
 	}
-	if saveEvery > 0 {
-		r.SaveEvery = new(api.Duration(saveEvery))
+	if temporary {
+		r.OnDeadline = api.OnDeadlineEnd
+	} else if s.policy.saveEvery > 0 {
+		r.SaveEvery = new(api.Duration(s.policy.saveEvery))
 	}
 	return s.add(func() (*sandbox, error) { return s.place(ctx, r) })
 }

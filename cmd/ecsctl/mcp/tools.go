@@ -156,17 +156,21 @@ func (s sandboxID) id() string { return s.Sandbox }
 
 type openOutput struct {
 	sandboxID
-	Note string `json:"note,omitempty"`
+	Note    string `json:"note,omitempty"`
+	Warning string `json:"warning,omitempty"`
 }
 
 func (t tools) open(ctx context.Context, in container) (out openOutput, err error) {
 	ctx, cancel := context.WithTimeout(ctx, t.boxes.policy.longestWait())
 	defer cancel()
-	box, err := t.boxes.open(ctx, in, t.boxes.policy.saveEvery)
+	box, err := t.boxes.open(ctx, in, false)
 	if err != nil {
 		return out, err
 	}
 	out.Sandbox = box.ID()
+	if box.warning != "" {
+		out.Warning = box.warning + tellUser
+	}
 	switch err := box.prepare(ctx, 0); {
 	case errors.Is(err, errStarting), errors.Is(err, context.DeadlineExceeded):
 		out.Note = errStarting.Error() + "; use it anyway, because calls wait for it"

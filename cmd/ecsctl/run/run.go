@@ -39,7 +39,8 @@ its output are kept for 24 hours after its end.
 
 A task that is started with --detach also accepts ecsctl exec, cp, url and forward, if it has at
 least 32MiB of memory and 32 pids and the cluster supports that. With --idle it has no program
-of its own, and ends at its deadline, which ecsctl tasks deadline moves.
+of its own, and runs until its deadline, which ecsctl tasks deadline moves. It is then paused if the
+cluster can save it (see --on-deadline).
 
 With --file and --output, a directory's content goes into the destination. A file gets the
 destination's name, or goes into it if that is a directory or ends with /. Times, modes,

@@ -15,10 +15,10 @@ func tasksDeadline(e *cli.Env) *cobra.Command {
 	var in time.Duration
 	c := &cobra.Command{
 		Use:   "deadline ID DURATION",
-		Short: "Move the time at which a task is ended",
+		Short: "Move the time at which a task is ended or paused",
 		Long: `Set a task's deadline to DURATION from now, which may be earlier or later than before.
 A task that has not finished by then is stopped, and has the outcome deadline_exceeded.
-A sandbox with run --on-deadline pause is paused instead.
+A sandbox is usually paused instead (see run --on-deadline).
 
 The limit of run --timeout stays as it is, so the deadline can't be moved beyond it.`,
 		Example: "  ecsctl tasks deadline box 30m",

@@ -84,8 +84,14 @@ func sayIfPaused(ctx context.Context, console *cli.Console, client *api.Client, 
 	if err != nil {
 		return 0 // the next request reports the error
 	}
-	if t.Paused != nil {
-		console.Say("task %s is paused, and expires in %s; `ecsctl resume` continues it, and `ecsctl kill` ends it", cli.Cell(id), timeLeft(t.Paused.Expires, time.Now()))
+	if t.Paused != nil && !t.PausedUnasked() { // Otherwise the wait ends at once.
+		sayPaused(console, t)
 	}
 	return time.Duration(t.Spec.Lease)
+}
+
+// sayPaused says how long the files of a paused sandbox stay, and what its owner can do.
+func sayPaused(console *cli.Console, t *api.Task) {
+	console.Say("task %s is paused, and expires in %s; `ecsctl resume` continues it, and `ecsctl kill` ends it",
+		cli.Cell(t.ID), timeLeft(t.Paused.Expires, time.Now()))
 }

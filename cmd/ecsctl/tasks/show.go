@@ -165,9 +165,14 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 	case spec.Exec:
 		s.Line("Sandbox", "accepts commands")
 	}
-	if spec.OnDeadline == api.OnDeadlinePause && spec.AutoResume {
+	switch {
+	case spec.PauseByDefault:
+		s.Line("At the deadline", "pause (by default)")
+	case spec.OnDeadline == api.OnDeadlinePause && spec.AutoResume:
 		s.Line("At the deadline", "pause, unless it is in use")
-	} else {
+	case spec.OnDeadline == "" && spec.Idle:
+		s.Line("At the deadline", api.OnDeadlineEnd)
+	default:
 		s.Line("At the deadline", spec.OnDeadline)
 	}
 	if spec.AutoResume {

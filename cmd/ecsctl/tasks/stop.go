@@ -120,7 +120,8 @@ func Wait(e *cli.Env) *cobra.Command {
 		Long: "Wait until tasks have finished, and print the exit code of each on a line. A task whose program did\n" +
 			"not exit by itself shows its outcome instead, such as timed_out. With --label the lines are in the order\n" +
 			"in which the tasks were submitted. Tasks submitted after the command has started are ignored.\n" +
-			"A paused sandbox has not finished.",
+			"A sandbox that is paused without anybody's request, as by default at its deadline, shows paused. For other\n" +
+			"paused sandboxes, the wait continues.",
 		Example: "  ecsctl wait 01j8zk5m7q\n  ecsctl wait --label job=nightly"}
 	find := takesGroups(e, c, ForResult, "all tasks", nil)
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
@@ -143,10 +144,12 @@ func Wait(e *cli.Env) *cobra.Command {
 				t, err = client.Wait(ctx, id)
 			}
 			endWatch()
-			if err != nil {
+			if errors.Is(err, &api.Problem{Code: api.CodePaused}) {
+				sayPaused(e.Console, t)
+			} else if err != nil {
 				return fmt.Errorf("wait for task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
 			}
-			fmt.Fprintln(e.Stdout, cli.Cell(cmp.Or(codeText(t.ExitCode), t.Outcome, t.State)))
+			fmt.Fprintln(e.Stdout, cli.Cell(cmp.Or(codeText(t.ExitCode), t.Outcome, t.Status())))
 			sayRefused(e.Console, t)
 		}
 		return nil

@@ -71,6 +71,9 @@ func table(report *api.UsageReport) *cli.Table {
 		if o.MaxStored > 0 {
 			stored += " of " + cli.BytesText(int64(o.MaxStored))
 		}
+		if o.DefaultPauseBytes > 0 {
+			stored += " (and " + cli.BytesText(o.DefaultPauseBytes) + " paused by default)"
+		}
 		add := func(day string, f api.UsageFigures, stored string) {
 			row := []string{owner, day, strconv.FormatInt(f.Tasks, 10),
 				fmt.Sprintf("%.1f s", f.ReservedCPUSeconds), fmt.Sprintf("%.1f s", f.UsedCPUSeconds),

@@ -97,7 +97,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *route.Request) error {
 	r.Task, v.resumes = t.ID, t.Spec.AutoResume
 	ctx, release := p.whilePermitted(r.Context(), v, t)
 	defer release()
-	err = p.pass(ctx, w, r, t)
+	err = p.pass(tunnel.AsVisitor(ctx), w, r, t)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, &task.Error{Code: task.Code(api.CodeUnauthorized)}) {
 		return cause
 	}

@@ -1,6 +1,7 @@
 package sandboxes
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -19,7 +20,7 @@ const maxWarning = 1500
 // everything but printable ASCII is escaped.
 func (h *Resource) warningOf(t *task.Task) string {
 	var safe strings.Builder
-	for _, c := range t.SaveWarning(h.Now()) {
+	for _, c := range cmp.Or(t.SaveWarning(h.Now()), h.Sandboxes.Pauses.Warning(t)) {
 		if c <= unicode.MaxASCII && unicode.IsPrint(c) {
 			safe.WriteRune(c)
 		} else {

@@ -84,14 +84,20 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 	}
 	req.Spec.AwaitReader = wantsAllOutput(r)
 	req.Spec.Awaited = req.Spec.AwaitReader || r.Header.Get(api.HeaderAwaited) == "true"
+	byDefault := req.Spec.PauseByDefault
 	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: wait > 0})
 	if err != nil {
 		return err
 	}
 	t := got.Task
 	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
+	var warning string
+	if byDefault {
+		warning = h.Sandboxes.Pauses.StartWarning(t)
+	}
 	if wait == 0 {
 		v := codec.RenderWithOutput(t, h.State.Snapshot())
+		codec.AddWarning(&v, warning)
 		// A user is waiting for an idle task, so say why it is pending. Asking the leader for every
 		// task would slow down a long queue.
 		if t.Spec.Idle {
@@ -99,7 +105,8 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 		}
 		return route.WriteJSON(w, http.StatusAccepted, v)
 	}
-	return h.write(w, r, t, answerOptions{wait: wait, inline: inline, unfinished: http.StatusAccepted}, got.Times)
+	opts := answerOptions{wait: wait, inline: inline, unfinished: http.StatusAccepted, warning: warning}
+	return h.write(w, r, t, opts, got.Times)
 }
 
 // wantsAllOutput reports whether the client asks for all output of its task, see api.HeaderAttached.
@@ -243,7 +250,8 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 type answerOptions struct {
 	wait       time.Duration // 0: do not wait
 	inline     int64
-	unfinished int // HTTP status if it has not finished
+	unfinished int    // HTTP status if it has not finished
+	warning    string // is added if it has not finished
 }
 
 // answerOptionsOf parses ?wait and ?max_inline. Without either, the answer has only the
@@ -267,7 +275,7 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	if opts.wait > 0 {
 		r.RemoveDeadline()
 		var err error
-		if t, err = h.State.AwaitTask(r.Context(), t, view.Wait{Until: time.Now().Add(opts.wait)}, nil); err != nil && !view.GaveUp(err) {
+		if t, err = h.awaitEnd(r.Context(), t, opts.wait); err != nil && !view.GaveUp(err) {
 			return err
 		}
 	}
@@ -277,11 +285,25 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	v := codec.RenderTask(t, h.State.Snapshot())
 	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
 	v.ImageProgress = h.State.ImageProgress(r.Context(), t)
+	codec.AddWarning(&v, opts.warning)
 	if t.State == task.Pending && t.Spec.Idle && t.Paused == nil { // computing the outlook for every pending task would cost too much
 		hope := h.State.Outlook(t)
 		v.RoomExpected = hope == place.RoomIsComing || hope == place.MachineMayCome || place.IsOutage(v.WaitingBecause)
 	}
 	return route.WriteJSON(w, opts.unfinished, v)
+}
+
+// pausedWait is how long a request waits for a sandbox that is already paused unasked. Clients that do not know such
+// pauses repeat their request at once.
+const pausedWait = time.Second
+
+// awaitEnd waits until a task has finished, or is paused unasked. Its errors are those of view.View.AwaitTask.
+func (h *Resource) awaitEnd(ctx context.Context, t *task.Task, wait time.Duration) (*task.Task, error) {
+	wanted := (*task.Task).PausedUnasked
+	if t.PausedUnasked() {
+		wait, wanted = min(wait, pausedWait), nil
+	}
+	return h.State.AwaitTask(ctx, t, view.Wait{Until: time.Now().Add(wait)}, wanted)
 }
 
 // writeFinished sends a finished task with up to opts.inline bytes of each stream and the times of

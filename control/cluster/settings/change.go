@@ -31,6 +31,9 @@ func (s *Source) Change(ctx context.Context, values map[string]*string, by strin
 	if _, set := cmd.Set["max_key_life"]; set && sn.LogVersion() < state.LogVersionKeyLifetimes {
 		return state.ErrLogVersionPending("the setting max_key_life") // it would prevent the creation of any key
 	}
+	if _, set := cmd.Set["max_default_pauses"]; set && sn.LogVersion() < state.LogVersionDefaultPauses {
+		return state.ErrLogVersionPending("the setting max_default_pauses")
+	}
 	cmd.By = by
 	if slices.Contains(cmd.Unset, "audit_log") { // the request's usual audit record is written after the file is closed
 		s.cfg.Audit.Note(ctx, "unsetting the audit log", slog.String("who", by))

@@ -10,6 +10,7 @@ import (
 	"ecs/control/codec"
 	"ecs/control/limit"
 	"ecs/control/webhook/target"
+	"ecs/internal/daemon"
 	"ecs/internal/portdomain"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -28,6 +29,8 @@ type Policy struct {
 	Ports          Ports
 	MaxKeyLife     time.Duration // of new and extended API keys; 0: no limit
 	Identity       identity.Settings
+	// MaxDefaultPauses is the size of the images.UnaskedRoom.
+	MaxDefaultPauses daemon.Bytes
 }
 
 // Ports has the settings for the HTTP addresses of tasks' ports.
@@ -92,6 +95,7 @@ func (s E2B) Request(image string, env []string, labels map[string]string) (code
 		return codec.Request{}, err
 	}
 	req, err := codec.ParseTask(body)
+	req.Spec.PauseByDefault = false                                                    // E2B's clients expect the end of a sandbox at its timeout.
 	if invalid, ok := errors.AsType[*task.Error](err); ok && len(invalid.Faults) > 0 { // E2B's errors have only a message
 		return req, &task.Error{Code: task.CodeInvalidTask, Message: invalid.Faults[0].Pointer + " " + invalid.Faults[0].Detail}
 	}

@@ -68,6 +68,7 @@ var table = map[string]effect{
 	"key_concurrency":           atOnce,
 	"key_quota":                 atOnce,
 	"key_rate":                  atOnce,
+	"max_default_pauses":        atOnce,
 	"max_finished":              atOnce,
 	"max_key_life":              atOnce,
 	"max_result":                atOnce,

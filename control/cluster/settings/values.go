@@ -17,6 +17,7 @@ import (
 	"ecs/control/limit"
 	"ecs/control/room"
 	"ecs/control/store/backups"
+	"ecs/control/store/images"
 	"ecs/internal/access"
 	"ecs/internal/backupfile"
 	"ecs/internal/daemon"
@@ -25,7 +26,7 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// leastMaxResult is the minimum of --max-result. A smaller value has probably lost its unit.
+// leastMaxResult is the minimum of --max-result and --max-default-pauses. A smaller value has probably lost its unit.
 const leastMaxResult = 1 << 20
 
 // Values are the settings of the cluster that package control applies. Define says what each one means.
@@ -80,6 +81,9 @@ func (v *Values) Define(fs *flag.FlagSet) {
 		"0: about 85,000 for each GiB of the control node's memory, but from 100,000 to 1,000,000")
 	fs.StringVar(&v.ObjectStore, "object-store", "", "`URL` of the store that keeps output and files when their agent is gone: gs://BUCKET/PREFIX, s3://BUCKET/PREFIX?endpoint=URL&region=REGION or file:///DIRECTORY, where the prefix and the options may be left out; empty: they stay on the agents")
 	fs.Var(&v.MaxResult, "max-result", "maximum `SIZE` that a task may keep in the object store of each stream, and of its files")
+	v.MaxDefaultPauses = images.DefaultUnaskedBytes
+	fs.Var(&v.MaxDefaultPauses, "max-default-pauses", "maximum `SIZE` of all sandboxes that were paused by default, "+
+		"which no quota counts; a team or key gets at most half of it, and at most its quota on stored bytes")
 	fs.StringVar(&v.Backups.Key, "backup-key", "", "public `KEY` for which the cluster encrypts the backups that it writes into its object store, as ecsctl cluster backup enable sets it; empty: it writes none")
 	fs.DurationVar(&v.Backups.Interval, "backup-interval", backups.DefaultInterval, "`DURATION` between two backups into the object store")
 	fs.IntVar(&v.Backups.Days, "backup-days", backups.DefaultDays, "`N` days of which the first backup is kept, beside the newest 24 backups; the layers that a backup to a file needs stay for as many days")
@@ -128,6 +132,9 @@ func (v *Values) Check() error {
 	}
 	if v.MaxFinished < 0 {
 		faults = append(faults, fmt.Errorf("--max-finished %d: want 1 or more, or 0 for the default", v.MaxFinished))
+	}
+	if v.MaxDefaultPauses < leastMaxResult {
+		faults = append(faults, fmt.Errorf("--max-default-pauses %d: want 1MiB or more", v.MaxDefaultPauses))
 	}
 	if v.CompareInterval != 0 && v.CompareInterval < time.Second {
 		faults = append(faults, fmt.Errorf("--compare-interval %s: want 1s or more, or 0 for no checks", v.CompareInterval))

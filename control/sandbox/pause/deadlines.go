@@ -20,13 +20,13 @@ const (
 	allPauses = 32
 )
 
-// Deadlines pauses each sandbox with PauseAtDeadline when its deadline passes, or moves the deadline if that follows the
+// Deadlines pauses each sandbox that PausesAtDeadline when its deadline passes, or moves the deadline if that follows the
 // use of the sandbox. It runs on the leader until ctx ends.
 func (s *Service) Deadlines(ctx context.Context) error {
 	var working sync.WaitGroup
 	defer working.Wait()
 	var begun sync.Map // of task.ID
-	turns := shares.NewPool(allPauses)
+	turns := newTurns()
 	for {
 		now := time.Now()
 		for at, t := range s.State.Snapshot().Deadlines() {
@@ -40,7 +40,9 @@ func (s *Service) Deadlines(ctx context.Context) error {
 				working.Go(func() {
 					defer begun.Delete(t.ID)
 					pauses := wait.Backoff{First: time.Second, Longest: time.Minute}
-					for s.tryOverdue(ctx, turns, t.Owner, t.ID) != nil && pauses.Wait(ctx) == nil {
+					// A try counts as use itself, so this is asked only before the first one.
+					inUse := sync.OnceValue(func() bool { return s.mayBeRescued(ctx, t) })
+					for s.tryOverdue(ctx, turns.of(t), t.Owner, t.ID, inUse) != nil && pauses.Wait(ctx) == nil {
 						continue
 					}
 				})
@@ -53,8 +55,9 @@ func (s *Service) Deadlines(ctx context.Context) error {
 }
 
 // tryOverdue waits for a slot in the pool, and pauses a sandbox if it is still past its deadline. If pausing keeps failing after the grace
-// period (Spec.PauseAllowance), tryOverdue stops the sandbox.
-func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID) error {
+// period (Spec.PauseAllowance), tryOverdue stops the sandbox. It does so at once if a pause by default cannot succeed, and
+// the sandbox is not in use.
+func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID, inUse func() bool) error {
 	if postponed, err := s.postpone(ctx, id); postponed {
 		return err
 	}
@@ -66,16 +69,28 @@ func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner stri
 	if t == nil {
 		return nil
 	}
-	_, err := s.pauseUnused(ctx, t, task.PauseDeadline, useLasts)
+	forgotten := t.PausesByDefault() && !inUse()
+	err := s.pauseAutomatically(ctx, t, task.PauseDeadline, useLasts)
 	if useLasts > 0 && errors.Is(err, &task.Error{Code: task.CodeStale}) { // a call has come, so the next try moves the deadline
 		return err
+	}
+	if forgotten && isFinal(err) {
+		return s.giveUp(ctx, t, "it has reached its deadline, and could not be paused: "+Reason(err), err)
 	}
 	// An earlier try must have failed too, because the cluster may have had no leader during the whole grace period.
 	if allowance := t.Spec.PauseAllowance(); err != nil && t.PauseError != "" && t.Overdue(time.Now().Add(-allowance)) {
 		reason := fmt.Sprintf("it could not be paused within %v after its deadline: %s", allowance, Reason(err))
-		return s.Change(ctx, state.Stop{Task: id, Outcome: task.DeadlineExceeded, Reason: reason}, "end a sandbox that cannot be paused")
+		return s.giveUp(ctx, t, reason, err)
 	}
 	return err
+}
+
+// giveUp stops an overdue sandbox that cannot be paused. It keeps the files of an earlier pause. If an outage
+// is to blame, any other save is kept too: the first Stop only arranges that, and that of the next try takes effect.
+func (s *Service) giveUp(ctx context.Context, t *task.Task, reason string, failure error) error {
+	stop := state.Stop{Task: t.ID, Outcome: task.DeadlineExceeded, Reason: reason}
+	stop.Missed = !isFinal(failure) && t.KeepsDeadline()
+	return s.Change(ctx, stop, "end a sandbox that cannot be paused")
 }
 
 // overdue returns a sandbox if it is to be paused at a deadline that has passed, and otherwise nil. useLasts is how long ago its last use

@@ -2,11 +2,11 @@ package pause
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"ecs/control/state"
-	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -27,7 +27,7 @@ func (i IdleTimeouts) Run(ctx context.Context) error {
 	var working sync.WaitGroup
 	defer working.Wait()
 	var watched sync.Map // of task.AttemptID
-	turns := shares.NewPool(allPauses)
+	turns := newTurns()
 	for {
 		sn := i.Service.State.Snapshot()
 		for t := range sn.Live() {
@@ -53,8 +53,9 @@ func canBecomeIdle(t *task.Task) bool {
 }
 
 // watch enforces the idle timeout of one attempt, until that or ctx ends.
-func (i IdleTimeouts) watch(ctx context.Context, turns *shares.Pool, attempt task.AttemptID, timeout time.Duration) {
+func (i IdleTimeouts) watch(ctx context.Context, turns turns, attempt task.AttemptID, timeout time.Duration) {
 	grace := min(timeout, returnWithin)
+	var failing time.Duration // for how long the tries to pause the sandbox have failed, at least
 	for next, retry, unreachable := grace, time.Second, false; ; {
 		t := i.Service.awaitEnd(ctx, attempt, next)
 		if ctx.Err() != nil || t == nil || !canBecomeIdle(t) || t.Live().AttemptID(t.ID) != attempt {
@@ -65,22 +66,39 @@ func (i IdleTimeouts) watch(ctx context.Context, turns *shares.Pool, attempt tas
 		case err != nil || unreachable:
 			next, unreachable = grace, err != nil
 		case unused < timeout:
-			next, retry = timeout-unused, time.Second
-		case i.expire(ctx, turns, t) != nil:
+			next, retry, failing = timeout-unused, time.Second, 0
+		case i.expire(ctx, turns, t, failing) != nil:
+			failing += retry
 			next, retry = retry, min(2*retry, time.Minute)
 		}
 	}
 }
 
-// expire pauses or ends an unused sandbox. One that cannot be paused keeps running, at most until Service.Deadlines gives up on it.
-func (i IdleTimeouts) expire(ctx context.Context, turns *shares.Pool, t *task.Task) error {
-	if !t.Spec.PauseAtDeadline {
-		return i.Service.Change(ctx, state.StopUnused{AttemptID: t.Live().AttemptID(t.ID)}, "end a sandbox at its idle timeout")
+// expire pauses or ends an unused sandbox. One that cannot be paused keeps running, at most until Service.Deadlines gives
+// up on it. But if nobody has asked for the pause, the sandbox ends when its tries have been failing for too long.
+func (i IdleTimeouts) expire(ctx context.Context, turns turns, t *task.Task, failing time.Duration) error {
+	if t.PausesAtDeadline() {
+		err := i.pause(ctx, turns, t)
+		used := errors.Is(err, &task.Error{Code: task.CodeStale})
+		tooLong := err != nil && !used && failing >= t.Spec.PauseAllowance()
+		hopeless := isFinal(err) || tooLong && !t.KeepsDeadline() // An outage must not cost a periodic save.
+		if !t.PausesByDefault() || !hopeless {
+			return err
+		}
+		// The sandbox may have been used while it waited for its turn.
+		if unused, failed := i.Service.Agents.Unused(ctx, t); failed != nil || unused < t.Spec.Timeouts.Idle {
+			return err
+		}
 	}
-	if err := turns.Await(ctx, t.Owner, 1); err != nil {
+	return i.Service.Change(ctx, state.StopUnused{AttemptID: t.Live().AttemptID(t.ID)}, "end a sandbox at its idle timeout")
+}
+
+// pause waits for a turn, and pauses a sandbox unless it has been used meanwhile.
+func (i IdleTimeouts) pause(ctx context.Context, turns turns, t *task.Task) error {
+	pool := turns.of(t)
+	if err := pool.Await(ctx, t.Owner, 1); err != nil {
 		return err
 	}
-	defer turns.Release(t.Owner, 1)
-	_, err := i.Service.pauseUnused(ctx, t, task.PauseIdle, t.Spec.Timeouts.Idle)
-	return err
+	defer pool.Release(t.Owner, 1)
+	return i.Service.pauseAutomatically(ctx, t, task.PauseIdle, t.Spec.Timeouts.Idle)
 }

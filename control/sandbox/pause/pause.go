@@ -51,6 +51,7 @@ type Service struct {
 	State     interface{ Snapshot() *state.Snapshot }
 	Change    func(ctx context.Context, cmd state.Command, what string) error // see peer.Client
 	Committer *images.Committer
+	Room      *images.UnaskedRoom // for the files of pauses by default
 	Agents    Agents
 	Log       *slog.Logger
 }

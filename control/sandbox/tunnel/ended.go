@@ -31,7 +31,11 @@ func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
 	case t.Rollback != nil && t.Rollback.Attempt == lastEnded(t).Number && !s.agentLeaves(t):
 		return &api.Problem{Code: api.CodeRestarted, Task: string(id), Detail: t.Rollback.Explain()}
 	case lastEnded(t).Outcome == task.Paused && !s.agentLeaves(t):
-		return &api.Problem{Code: api.CodeRestarted, Task: string(id), Detail: "the processes of the sandbox have ended, and its files are kept: " + lastEnded(t).Reason}
+		why := lastEnded(t).Reason
+		if t.PausedUnasked() { // The caller may not know that a sandbox can be resumed.
+			why = state.ErrPaused(t).Error()
+		}
+		return &api.Problem{Code: api.CodeRestarted, Task: string(id), Detail: "the processes of the sandbox have ended, and its files are kept: " + why}
 	case s.agentLeaves(t) && t.Saved != nil:
 		detail = s.departure(t.Live()) + ", which ends the task's container; the sandbox keeps the files that were last saved"
 	case s.agentLeaves(t):

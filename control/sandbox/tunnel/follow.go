@@ -141,8 +141,7 @@ func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task
 	if err := s.State.Sync(ctx); err != nil { // it may have been resumed through another node
 		return nil, err
 	}
-	// Do not resume again right after a resume has failed, or a client that retries its call would never see the reason.
-	if now = s.State.Snapshot().Task(t.ID); now != nil && now.ResumesOnCall() && (now.Paused.Cause != task.PauseResumeFailed || time.Since(now.Paused.Since) > s.Limits.Agent) {
+	if now = s.State.Snapshot().Task(t.ID); now != nil && s.mayResume(ctx, now) {
 		if _, err := s.Resume(ctx, now, 0); err != nil {
 			return nil, err
 		}
@@ -151,6 +150,27 @@ func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task
 		return nil, state.ErrPaused(now)
 	}
 	return now, err
+}
+
+type visitorKey struct{}
+
+// AsVisitor marks the calls of a context as those of a visitor to the HTTP address of a port.
+func AsVisitor(ctx context.Context) context.Context {
+	return context.WithValue(ctx, visitorKey{}, true)
+}
+
+// mayResume reports whether a call resumes its sandbox.
+func (s *Dialer) mayResume(ctx context.Context, t *task.Task) bool {
+	if !t.ResumesOnCall() {
+		return false
+	}
+	switch t.Paused.Cause {
+	case task.PauseResumeFailed: // A client that retries its call at once would otherwise never see the reason.
+		return time.Since(t.Paused.Since) > s.Limits.Agent
+	case task.PauseDeadline, task.PauseIdle: // A crawler or an open browser tab must not keep a forgotten sandbox alive.
+		return !t.PausedUnasked() || ctx.Value(visitorKey{}) == nil
+	}
+	return true
 }
 
 // awaitAttempt waits until a task accepts calls or is paused, and returns the task.

@@ -42,6 +42,8 @@ type blobStore struct {
 	// cores limits how many layers are being unpacked at the same moment. One owner gets half of the node's cores, so
 	// that heartbeats and other callers are not delayed.
 	cores *shares.Pool
+	// unasked is nil unless the blobs are those of a pause by default.
+	unasked *UnaskedRoom
 }
 
 func newBlobStore(s State, store *objects.Store, log *slog.Logger) *blobStore {
@@ -69,7 +71,9 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 	}()
 	upload := s.store.Begin(ctx, owner, task.ID(id), objects.BlobStream)
 	defer upload.Close() // after an error, the objects are deleted with their folder
-	b, err := write(s.withinCeiling(upload, owner))
+	limited, release := s.withinLimit(upload, owner)
+	defer release()
+	b, err := write(limited)
 	if err == nil {
 		err = upload.Finish()
 	}
@@ -89,7 +93,7 @@ func (s *blobStore) put(ctx context.Context, owner string, write func(io.Writer)
 	if err := fitHoles(s.state.Snapshot(), &b); err != nil {
 		return "", err
 	}
-	b.ID, b.Owner, b.Bytes = id, owner, upload.Size()
+	b.ID, b.Owner, b.Bytes, b.Unasked = id, owner, upload.Size(), s.unasked != nil
 	return b.Digest, s.state.Change(ctx, state.FinishBlob{Blob: b}, "finish the upload of an image")
 }
 
@@ -106,6 +110,16 @@ func (s *blobStore) putLayer(ctx context.Context, owner string, from io.Reader, 
 		return state.Blob{Digest: l.Digest, Unpacked: l.Unpacked, DiffID: l.DiffID, StoredDigest: l.StoredDigest, TarBytes: l.TarBytes,
 			Holes: l.Holes, Changes: name == nil && s.state.Snapshot().LogVersion() >= state.LogVersionZstd}, err
 	})
+}
+
+// withinLimit returns a writer that fails as soon as a blob cannot be stored for lack of room. release must be called
+// when the upload has ended.
+func (s *blobStore) withinLimit(to io.Writer, owner string) (limited io.Writer, release func()) {
+	if s.unasked == nil {
+		return s.withinCeiling(to, owner), func() {}
+	}
+	w := &unaskedWriter{to: to, room: s.unasked, owner: owner}
+	return w, w.release
 }
 
 // withinCeiling returns a writer that fails as soon as a blob cannot fit below the owner's ceiling on stored bytes.

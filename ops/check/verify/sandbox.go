@@ -45,7 +45,7 @@ func (s *sandboxChecks) step(check func(context.Context) error) func(context.Con
 
 func (s *sandboxChecks) run(ctx context.Context) error {
 	var task api.Task
-	body := fmt.Sprintf(`{"image":%q,"idle":true,"timeouts":{"total":"5m"},"labels":{"verify":%q},"retention":"10m"}`, s.Image, s.mark)
+	body := fmt.Sprintf(`{"image":%q,"idle":true,"on_deadline":"end","timeouts":{"total":"5m"},"labels":{"verify":%q},"retention":"10m"}`, s.Image, s.mark)
 	if a, err := s.want(ctx, http.StatusAccepted, &task, http.MethodPost, "/v2/tasks", body); err != nil {
 		var refused api.Problem
 		_ = json.Unmarshal(a.body, &refused) // any other answer is reported as it is

@@ -170,8 +170,9 @@ class Client:
     ) -> Sandbox:
         """Open a sandbox, which is a container without a program of its own, and return when it accepts commands.
 
-        The sandbox ends when you leave its `with` block, or at its `deadline`, which is an hour after the submission by
-        default. This method takes the options of a task, except for `stdin`, `entrypoint` and `retry`.
+        The sandbox ends when you leave its `with` block. At its `deadline`, which is an hour after the submission by
+        default, it is paused (see `on_deadline`). This method takes the options of a task, except for `stdin`,
+        `entrypoint` and `retry`.
 
         If the cluster is full, the call logs a warning with the reason, and waits for at most `queue_timeout`. If the
         sandbox can't start, TaskFailed is raised. If the call is interrupted, the sandbox is closed, unless the call
@@ -188,8 +189,6 @@ class Client:
             if because and not record.get("paused") and not because.endswith("about to be placed"):
                 # Unlike warnings.warn, this can't become an exception in a program that means to wait.
                 logging.getLogger("ecs").warning("the sandbox %s waits: %s", task.id, because)
-            if record.get("warning"):
-                logging.getLogger("ecs").warning("the sandbox %s: %s", task.id, record["warning"])
             task._supply(record)
             if task._await_start()["state"] == "finished":
                 task.wait().check()
@@ -461,6 +460,9 @@ class Client:
                 "send large input with the option files, not as stdin, arguments or variables"
             )
         record = self._transport.submit(Request("POST", "/v2/tasks", headers=headers, body=body))
+        if options.get("idle") and record.get("warning"):
+            # Unlike warnings.warn, this can't become an exception that leaves the sandbox behind.
+            logging.getLogger("ecs").warning("the sandbox %s: %s", record["id"], record["warning"])
         return Task(self._transport, record["id"], files, headers["Idempotency-Key"]), record
 
 

@@ -85,7 +85,9 @@ class TaskOptions(TypedDict, total=False):
     idle: bool
     """Whether the task is a sandbox, which accepts commands and has no program of its own."""
     on_deadline: Literal["end", "pause"]
-    """Whether a sandbox ends or is paused at its deadline."""
+    """Whether a sandbox ends or is paused at its deadline. By default it is paused, and its files stay for its
+    `retention`. If the cluster can't save it, the client logs a warning at its start.
+    """
     auto_resume: bool
     """Whether commands and file calls resume a paused sandbox instead of raising Paused."""
     save_every: Duration
@@ -174,8 +176,8 @@ class TaskOptions(TypedDict, total=False):
     default deadline of an hour does not apply.
     """
     paused_timeout: Duration
-    """How long a sandbox may stay paused before its files are deleted. The default is 30 days, and the maximum is 365
-    days.
+    """How long a sandbox may stay paused before its files are deleted. The default is 30 days, or `retention` if
+    nobody has asked for a pause. The maximum is 365 days.
     """
     grace: Duration
     """The time between the stop signal and SIGKILL."""

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from . import _interrupt
 from ._endpoint import Request
-from ._errors import Error, InvalidRequest, advise, is_outage
+from ._errors import Error, InvalidRequest, Paused, advise, is_outage
 from ._transport import Transport
 
 _CANCEL_WITHIN = 5.0
@@ -28,14 +28,14 @@ class Work(Protocol):
 
 @contextlib.contextmanager
 def owning(work: Work, keep: bool) -> Iterator[None]:
-    """Cancel the work if the block is left by an error, but not because of an outage of the cluster."""
+    """Cancel the work if the block is left by an error, but not because of an outage of the cluster or a pause."""
     owner = os.getpid()  # a forked child leaves the block too when it exits
     try:
         yield
     except BaseException as error:
         if isinstance(error, Error) and is_outage(error):
             _goes_on(work, error)
-        elif not keep and os.getpid() == owner:
+        elif not keep and not isinstance(error, Paused) and os.getpid() == owner:
             abandon(work)
         raise
 

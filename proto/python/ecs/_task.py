@@ -13,7 +13,7 @@ from typing import Any, Literal
 from . import _interrupt
 from ._duration import duration
 from ._endpoint import NEVER, Endpoint, Request
-from ._errors import Conflict, OutputLost, OutputTruncated, Unavailable, WaitTimeout
+from ._errors import Conflict, OutputLost, OutputTruncated, Paused, Unavailable, WaitTimeout
 from ._events import events
 from ._options import Duration, decode
 from ._pack import Archive
@@ -70,12 +70,20 @@ class Task:
 
         The task keeps running after WaitTimeout. If the control nodes do not respond, WaitTimeout is raised at most 2
         seconds after `timeout`. The timeout does not interrupt a transfer of files or output that has begun.
+
+        If the task is a sandbox that is paused without anybody's request, as by default at its deadline, Paused is
+        raised.
         """
         deadline = deadline_in(timeout)
+
+        def look(task: dict[str, Any]) -> None:
+            _check_not_paused(task)
+            self._supply(task, deadline)
+
         try:
             record = self._transport.wait(
                 Request("GET", self._path, deadline=deadline), f"task {self.id}",
-                hold=_LOOK_EVERY if self._files else HOLD, look=lambda task: self._supply(task, deadline),
+                hold=_LOOK_EVERY if self._files else HOLD, look=look,
             )
         except WaitTimeout as error:
             error.task = self.id
@@ -118,6 +126,7 @@ class Task:
             for kind, event in stream:
                 if kind == "state":
                     task = event
+                    _check_not_paused(task)
                     self._supply(task)
                 elif kind == "output":
                     chunk = Chunk(event["stream"], decode(event.get("encoding"), event["data"]), event["attempt"])
@@ -200,6 +209,17 @@ class Task:
             if time.monotonic() >= deadline:
                 return
         self._supplied = attempt
+
+
+def _check_not_paused(task: dict[str, Any]) -> None:
+    """Raise Paused if a sandbox is paused without anybody's request, because its end may then be days away."""
+    pause = task.get("paused") or {}
+    if not pause.get("unasked"):
+        return
+    detail = f"{pause['reason']}; its files are kept until {pause['expires']}, and Sandbox.resume starts it from them"
+    error = Paused(f"the sandbox {task['id']} is paused: {detail}")
+    error.task, error.status, error.code, error.detail = task["id"], 409, "paused", detail
+    raise error
 
 
 def _last_attempt(task: dict[str, Any]) -> int:

@@ -469,8 +469,14 @@ class Sandboxes(Case):
         self.box.set_deadline(timedelta(hours=2))
         self.assertGreater(self.box.task.status()["deadline"], before)
         self.box.set_deadline(1)
-        self.assertFalse(self.box.task.wait(timeout=60).ok)
-        self.assertRaises(ecs.NotRunning, self.box.run, "true")
+        self.assertRaisesRegex(ecs.Paused, "at its deadline; its files are kept", self.box.task.wait, timeout=60)
+        self.assertRaises(ecs.Paused, list, self.box.task.follow())
+        self.assertRaises(ecs.Paused, self.box.run, "true")
+        self.box.task.cancel()
+
+    def test_a_sandbox_that_its_deadline_would_delete_warns_at_its_start(self):
+        with self.assertLogs("ecs") as logs, self.client.sandbox(IMAGE, outputs=["/tmp"]):
+            self.assertRegex(logs.output[0], "will be deleted at its deadline")
 
     def test_the_end_of_the_block_closes_it(self):
         with self.assertRaises(KeyError), self.client.find_sandbox(self.box.id):

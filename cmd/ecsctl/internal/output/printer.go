@@ -85,10 +85,16 @@ func (p *Printer) Events(id string, events iter.Seq2[api.Event, error], changed 
 		if err != nil {
 			return err
 		}
-		if e.Type != api.EventOutput {
+		switch {
+		case e.Type == api.EventOutput:
+			if err := p.piece(id, e.Output); err != nil {
+				return err
+			}
+		case e.Task.PausedUnasked(): // Its end may be days away.
+			return fmt.Errorf("task %s does not run, because %s; its files are kept, and `ecsctl resume %[1]s` starts it again",
+				id, e.Task.Paused.Reason)
+		default:
 			changed(e.Task)
-		} else if err := p.piece(id, e.Output); err != nil {
-			return err
 		}
 	}
 	return nil
