@@ -57,7 +57,7 @@ func (s *Secret) size() int {
 	return n
 }
 
-// Secrets are the stored secrets of all owners.
+// Secrets are the stored secrets of all owners. In the zero value, Find finds nothing.
 type Secrets struct {
 	byName  tree.Sorted[*Secret]
 	changed treeWatch
@@ -68,6 +68,9 @@ func (sn *Snapshot) Secrets() Secrets { return sn.secrets }
 
 // Find returns the secret of an owner, or nil.
 func (x Secrets) Find(owner, name string) *Secret {
+	if x.byName == nil {
+		return nil
+	}
 	s, _ := x.byName.Get(&Secret{Owner: owner, Name: name})
 	return s
 }

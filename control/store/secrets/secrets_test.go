@@ -109,6 +109,22 @@ func TestEachAttemptGetsThePresentValue(t *testing.T) {
 	v.want(v.attempt(job), "fails: there is no secret PLAIN")
 }
 
+func TestOwnHeadersHaveNoStoredSecret(t *testing.T) {
+	v := newVault(t)
+	if err := v.set("TOKEN", "hush", bearer); err != nil {
+		t.Fatal(err)
+	}
+	own := codec.HeaderRule{Host: "b.example", Header: "X-Own", Texts: []string{"mine"}}
+	submitted, err := v.submit(`"secrets":["TOKEN"],"allow_hosts":["a.example","b.example"]`, own)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := secrets.OwnHeaders(v.box, submitted, "revoked").ByHost
+	if a := got["a.example"]; a.Missing != "revoked" || a.Values != nil || got["b.example"].Values["X-Own"] != "mine" {
+		t.Errorf("got %+v, want a refusal for a.example, and the task's own header for b.example", got)
+	}
+}
+
 func TestWhatCannotWorkIsRefusedAtSubmission(t *testing.T) {
 	v := newVault(t)
 	v.want(errors.Join(v.set("plain", "a\nb", state.Binding{}), v.set("API", "1", bearer), v.set("git", "2", basic), v.set("guess", "1", bearer),
