@@ -16,6 +16,9 @@ import (
 // forgetAtOnce is how many records one command deletes.
 const forgetAtOnce = 500
 
+// expiryRestFactor is like restFactor for Expire, which looks at the finished batches too.
+const expiryRestFactor = 50
+
 // ErrFilesNeeded refuses the deletion of a batch.
 var ErrFilesNeeded = errors.New("a retry of the batch still needs its files: wait for that retry, or cancel it first")
 
@@ -23,17 +26,23 @@ var ErrFilesNeeded = errors.New("a retry of the batch still needs its files: wai
 // ends. Only the leader runs it.
 func (s *Service) Expire(ctx context.Context) error {
 	for {
-		for _, b := range expired(s.log.Snapshot(), time.Now()) {
+		sn, looked := s.log.Snapshot(), time.Now()
+		old, surplus := expired(sn, looked), room.SurplusRuns(sn, s.Limits())
+		rest := max(lookEvery, expiryRestFactor*time.Since(looked))
+		for _, b := range old {
 			if err := s.Delete(ctx, b); err != nil && !errors.Is(err, ErrFilesNeeded) {
 				return err
 			}
 		}
-		for _, b := range room.SurplusRuns(s.log.Snapshot(), s.Limits()) {
+		for _, b := range surplus {
+			if s.log.Snapshot().Batch(b.ID()) == nil { // it has just expired
+				continue
+			}
 			if err := s.delete(ctx, b, true); err != nil && !errors.Is(err, ErrFilesNeeded) {
 				return err
 			}
 		}
-		if err := wait.Sleep(ctx, lookEvery); err != nil {
+		if err := wait.Sleep(ctx, rest); err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,9 @@ func batchPoolsOf(sn *state.Snapshot, l Limits, next *state.Batch) batchPools {
 	var runs []*state.Batch
 	promise := func(b *state.Batch) {
 		p.batches.add(b.Template.Owner, memoryOf(b))
-		p.items.add(b.Template.Owner, comingRecords(b))
+		if !b.Finished() {
+			p.items.add(b.Template.Owner, comingRecords(b))
+		}
 	}
 	for b := range sn.Batches() {
 		if b.RetryOf != "" {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// fewRecords is max_finished in a run with batches. It also limits the records of other tasks, which
-	// the other checks need, so such a run has only batches.
+	// fewRecords is max_finished in a run with batches. It also limits how many detached tasks
+	// the cluster accepts, so such a run has only batches.
 	fewRecords = 20
 	batchItems = 5 * fewRecords
 	// batchWithin is how long a batch may take after the last fault.

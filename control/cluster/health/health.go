@@ -49,6 +49,8 @@ type Reporter struct {
 	cfg         Config
 	backedUp    atomic.Int64 // Unix time of the last backup to a file from this node
 	scalerError atomic.Value // a string
+
+	lastRoomUsage atomic.Pointer[roomUsage]
 }
 
 // New returns a Reporter.

@@ -42,6 +42,22 @@ func roomWarnings(pools []room.Usage) (warnings []string) {
 	return warnings
 }
 
+// reuseFactor limits the time spent on room.UsageOf, which looks at all batches. A result is reused for that many times
+// as long as it took.
+const reuseFactor = 100
+
+// roomUsage is a result of room.UsageOf.
+type roomUsage struct {
+	pools      []room.Usage
+	validUntil time.Time
+}
+
 func (r *Reporter) roomUsage() []room.Usage {
-	return room.UsageOf(r.cfg.Peers.Snapshot(), r.cfg.Room())
+	began := time.Now()
+	if last := r.lastRoomUsage.Load(); last != nil && began.Before(last.validUntil) {
+		return last.pools
+	}
+	pools := room.UsageOf(r.cfg.Peers.Snapshot(), r.cfg.Room())
+	r.lastRoomUsage.Store(&roomUsage{pools: pools, validUntil: began.Add(reuseFactor * time.Since(began))})
+	return pools
 }

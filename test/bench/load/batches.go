@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/control/state"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
@@ -126,6 +127,11 @@ func onNewPlane(ctx context.Context, o options, work func(*plane, *api.Client, *
 		return batchRun{}, err
 	}
 	defer client.Close()
+	// Without an object store, a batch is refused unless the records of all its items fit.
+	limit := map[string]*string{"max_finished": new(fmt.Sprint(2 * max(slices.Max(o.batchItems), state.UsualRecords)))}
+	if _, err := client.ChangeSettings(ctx, limit); err != nil {
+		return batchRun{}, err
+	}
 	if _, _, err := caller.closed(ctx, 64, o.warmup); err != nil {
 		return batchRun{}, err
 	}

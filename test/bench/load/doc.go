@@ -132,8 +132,8 @@
 //     s, after which the 2,000 agents need 19 s to register again. On a slow machine, choose fewer agents with
 //     `-scale-agents`.
 //   - `batches`, with `-batch-items 100000,1000000`, runs until the client has read the last result. The larger
-//     batch is slower because the control nodes must also write snapshots and delete old task records, as any
-//     long-running cluster does.
+//     batch is slower because the control nodes must also write snapshots, and keep the records of all
+//     items without an object store.
 //   - `unread`, with `-batch-items 1000000`, runs a batch with an object store, and reads the results only after
 //     the batch ends. Averaged over two runs, 3,440 items finish per second, the leader's memory peaks at 385 MiB,
 //     and the client reads 31,000 results per second.
