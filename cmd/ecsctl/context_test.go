@@ -48,7 +48,7 @@ func TestContexts(t *testing.T) {
 	run("*        one", 0, nil, "context", "ls")
 
 	other := clitest.NewService(t) // flags and variables count more, and the secret never goes to another cluster
-	run("are required", cli.ExitUsage, []string{"ECS_ENDPOINT=" + other.URL}, "nodes", "ls")
+	run("context one was ignored", cli.ExitUsage, []string{"ECS_ENDPOINT=" + other.URL}, "nodes", "ls")
 	run("check ECS_KEY", cli.ExitFailed, []string{"ECS_KEY=k", "ECS_SECRET=wrong", "ECS_CONTEXT=one"}, "nodes", "ls")
 	run("node-name", 0, []string{"ECS_ENDPOINT=" + other.URL}, "nodes", "ls", "--context", "one", "--endpoint", s.URL)
 	run("node-name", 0, []string{"ECS_ENDPOINT=http://127.0.0.1:1", "ECS_KEY=k", "ECS_SECRET=wrong"}, "nodes", "ls", "--context", "one")
@@ -144,6 +144,60 @@ func TestAContextIsUsedForEverySpellingOfItsEndpoints(t *testing.T) {
 		if _, key, _, _, err := inHome(home, "ECS_ENDPOINT="+endpoint).Target.Access(); (key == "k") != want {
 			t.Errorf("%s: got the key %q and %v, want the context's key: %v", endpoint, key, err, want)
 		}
+	}
+}
+
+func TestAnUnusedContextIsExplained(t *testing.T) {
+	home := t.TempDir()
+	check := func(endpoint, want string) {
+		t.Helper()
+		_, _, _, _, err := inHome(home, "ECS_ENDPOINT="+endpoint).Target.Access()
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want %q and no password", endpoint, err, want)
+		}
+	}
+	for _, c := range [][2]string{{"local", "127.0.0.1:1"}, {"prod", "https://prod"}, {"test", "https://test"}} {
+		if i := inHome(home, "ECS_KEY=k", "ECS_SECRET=s"); i.Run([]string{"context", "add", c[0], "--endpoint", c[1]}) != 0 {
+			t.Fatal(i.Err)
+		}
+	}
+	check("u:hunter2@test", "for http://test: the context test was ignored, because it is for https://test: if you")
+	check("https://prod", "use `--context prod`")
+	check("localhost:1", "the context local is for http://127.0.0.1:1")
+	if i := inHome(home); i.Run([]string{"context", "rm", "test"}) != 0 {
+		t.Fatal(i.Err)
+	}
+	check("https://prod", "for https://prod: the context prod is for https://prod")
+	check("other", "an API key and its secret are required")
+}
+
+func TestANewContextWithoutAnAddressIsForTheCurrentCluster(t *testing.T) {
+	home := t.TempDir()
+	if _, err := clusterfiles.Init(home+"/ca", "test", time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	add := func(name string, flags ...string) (cli.Context, string) {
+		t.Helper()
+		i := inHome(home, "ECS_KEY="+name, "ECS_SECRET=s")
+		if i.Run(append([]string{"context", "add", name}, flags...)) != 0 {
+			t.Fatal(i.Err)
+		}
+		f, err := cli.ReadContexts(i.Vars)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f.Contexts[name], i.Err.String()
+	}
+	first, _ := add("first", "--endpoint", "https://a,https://b", "--ca-cert", filepath.Join(home, "ca", clusterfiles.CACert))
+	got, said := add("second")
+	if !slices.Equal(got.Endpoints, first.Endpoints) || got.CACert != first.CACert || got.Key != "second" {
+		t.Errorf("got %+v, want the first context's cluster with another key", got)
+	}
+	if !strings.Contains(said, "as the context first") {
+		t.Errorf("got %q, want it to say where the address comes from", said)
+	}
+	if got, _ := add("third", "--endpoint", "https://c"); got.CACert != "" {
+		t.Errorf("got %+v, want nothing of another cluster", got)
 	}
 }
 

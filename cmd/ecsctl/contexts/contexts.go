@@ -98,34 +98,53 @@ func contextShow(e *cli.Env) *cobra.Command {
 func contextAdd(e *cli.Env) *cobra.Command {
 	var credentials string
 	c := &cobra.Command{Use: "add NAME", Short: "Save the cluster of the given flags and variables as a context", Args: cli.ExactlyOne("a context's name"),
+		Long: "Save the cluster of the given flags and variables as a context, and make that the current one.\n" +
+			"Without an endpoint, the new context is for the cluster of the current one, and gets its CA.",
 		Example: "  ecsctl context add prod --endpoint https://ecs.example.com:8448 --credentials admin.key\n" +
 			"  ECS_ENDPOINT=https://10.0.0.1:8448 ECS_KEY=... ECS_SECRET=... ecsctl context add test"}
 	c.Flags().StringVar(&credentials, "credentials", "", "`FILE` with KEY:SECRET, which is read whenever the context is used")
 	c.RunE = func(_ *cobra.Command, args []string) error {
-		made := cli.Context{Endpoints: e.Target.Endpoints(),
-			Key: e.Vars.Pick(e.Target.Key, "ECS_KEY", ""), Secret: e.Vars.Pick(e.Target.Secret, "ECS_SECRET", "")}
-		var err error
+		made, err := chosenCluster(e)
+		if err != nil {
+			return err
+		}
+		made.Key, made.Secret = e.Vars.Pick(e.Target.Key, "ECS_KEY", ""), e.Vars.Pick(e.Target.Secret, "ECS_SECRET", "")
 		if credentials != "" {
 			made.Key, made.Secret = "", ""
 			made.Credentials, err = filepath.Abs(credentials)
 		} else if made.Key == "" || made.Secret == "" {
 			return cli.Usagef("an API key and its secret are required: use --credentials, --api-key and --api-secret, or set ECS_KEY and ECS_SECRET")
 		}
-		if ca := e.Vars.Pick(e.Target.CACert, "ECS_CA_CERT", ""); ca != "" && err == nil {
-			made.CACert, err = filepath.Abs(ca)
+		if made.CACert != "" && err == nil {
+			made.CACert, err = filepath.Abs(made.CACert)
 		}
 		if err != nil {
 			return err
 		}
-		return cli.ChangeContexts(e.Vars, func(f *cli.Contexts) error {
+		err = cli.ChangeContexts(e.Vars, func(f *cli.Contexts) error {
 			if _, there := f.Contexts[args[0]]; there {
 				return cli.Usagef("there is a context %s already: `ecsctl context rm %[1]s` removes it", args[0])
 			}
 			f.Contexts[args[0]], f.Current = made, args[0]
 			return nil
 		})
+		if from := e.Target.ContextName(); err == nil && from != "" {
+			e.Say("no endpoint was given, so %s is for the same cluster as the context %s: %s",
+				cli.Cell(args[0]), cli.Cell(from), cli.Cell(strings.Join(made.Endpoints, ",")))
+		}
+		return err
 	}
 	return c
+}
+
+// chosenCluster returns the endpoints and the CA for a new context. Without an endpoint, they are those that any other
+// command would use with the same flags and variables.
+func chosenCluster(e *cli.Env) (cli.Context, error) {
+	if e.Vars.Pick(e.Target.Endpoint, "ECS_ENDPOINT", "") != "" {
+		return cli.Context{Endpoints: e.Target.Endpoints(), CACert: e.Vars.Pick(e.Target.CACert, "ECS_CA_CERT", "")}, nil
+	}
+	urls, _, err := e.Target.Cluster()
+	return cli.Context{Endpoints: urls, CACert: e.Target.CAFile()}, err
 }
 
 func contextRemove(e *cli.Env) *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -129,7 +130,7 @@ func explain(err error) error {
 }
 
 // save makes a context the current one. It never replaces a context with an ordinary key, whose secret may exist
-// nowhere else.
+// nowhere else. A login through some of a context's endpoints keeps the others.
 func save(e *cli.Env, name string, made cli.Context) (err error) {
 	if file := e.Target.CAFile(); file != "" {
 		if made.CACert, err = filepath.Abs(file); err != nil {
@@ -137,8 +138,12 @@ func save(e *cli.Env, name string, made cli.Context) (err error) {
 		}
 	}
 	return cli.ChangeContexts(e.Vars, func(f *cli.Contexts) error {
-		if old, exists := f.Contexts[name]; exists && old.Login == nil {
+		old, exists := f.Contexts[name]
+		if exists && old.Login == nil {
 			return fmt.Errorf("the context %s has an API key, which would be lost: choose another with --name", name)
+		}
+		if old.HasEndpoints(strings.Join(made.Endpoints, ",")) {
+			made.Endpoints = old.Endpoints
 		}
 		f.Contexts[name], f.Current = made, name
 		return nil

@@ -120,6 +120,15 @@ func TestAnExpiredCredentialFromStdinAsksForALogin(t *testing.T) {
 	}
 }
 
+func TestALoginThroughOneEndpointKeepsTheOthers(t *testing.T) {
+	l := newLaptop(t)
+	l.stdin = l.issuer.TokenOf(ann)
+	all := l.url + "," + l.url + "/second"
+	l.run("login --from stdin --endpoint "+all, 0, "logged in")
+	l.run("login --endpoint "+l.url, 0, "logged in")
+	l.run("context show", 0, all)
+}
+
 func TestCIJobsLogInWithoutFlags(t *testing.T) {
 	l := newLaptop(t)
 	github := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -6,8 +6,11 @@ import codecs
 import contextlib
 import dataclasses
 import difflib
+import ipaddress
 import os
 import re
+import shlex
+import ssl
 import urllib.parse
 import warnings
 from collections.abc import Mapping, Sequence
@@ -20,6 +23,7 @@ from ._errors import ConfigError
 DEFAULT_ENDPOINT = "http://127.0.0.1:8448"
 
 _CONTEXT_MEMBERS = ("endpoints", "key", "secret", "credentials", "ca_cert", "dir", "before")
+_UTF16_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -52,9 +56,15 @@ def resolve(
     secret = secret or given.get("ECS_SECRET", "")
     name = context or given.get("ECS_CONTEXT", "")
 
-    saved = _read_context(variables, name)
-    if not context and not _normal(endpoints) <= _normal(split_endpoints(saved.get("endpoints", ""))):
+    name, contexts = _read_contexts(variables, name)
+    saved = contexts.get(name, {})
+    if not context and not _normal(endpoints) <= _normal(_endpoints_of(saved)):
         saved = {}  # the secret of a context is never sent to another cluster
+        if not key and not secret and (why := _explain_unused(contexts, name, endpoints)):
+            raise ConfigError(
+                f"there is no API key for {','.join(endpoints)}: {why}; "
+                "otherwise set ECS_KEY and ECS_SECRET, or pass key and secret to ecs.Client"
+            )
     _check_context(saved, needs_endpoints=not endpoints)
     if not key and not secret:
         key, secret = _credentials(saved)
@@ -63,7 +73,7 @@ def resolve(
             "an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, "
             "set ECS_KEY and ECS_SECRET, or pass key and secret to ecs.Client"
         )
-    endpoints = endpoints or split_endpoints(saved.get("endpoints", "")) or [DEFAULT_ENDPOINT]
+    endpoints = endpoints or _endpoints_of(saved) or [DEFAULT_ENDPOINT]
     for number, url in enumerate(endpoints, 1):
         if not _is_valid(url):
             raise ConfigError(f'endpoint {number} is not a valid URL: write it like "{DEFAULT_ENDPOINT}"')
@@ -102,9 +112,57 @@ def _normal(endpoints: Sequence[str]) -> set[str]:
     return urls
 
 
+def _endpoints_of(context: dict[str, Any]) -> list[str]:
+    """Return the endpoints of a context, which need not have been checked."""
+    listed = context.get("endpoints", "")
+    return split_endpoints([str(url) for url in listed] if isinstance(listed, list) else str(listed))
+
+
+def _hosts(endpoints: Sequence[str]) -> set[str]:
+    """Return the hosts of URLs. All loopback addresses count as localhost."""
+    hosts = set()
+    for url in filter(_is_valid, endpoints):
+        host = (urllib.parse.urlsplit(url).hostname or "").removesuffix(".")
+        with contextlib.suppress(ValueError):
+            if ipaddress.ip_address(host).is_loopback:
+                host = "localhost"
+        hosts.add(host)
+    return hosts
+
+
+def _explain_unused(contexts: dict[str, dict[str, Any]], chosen: str, endpoints: Sequence[str]) -> str:
+    """Say why no context is used for the endpoints, and which one the user may have meant. It may be empty."""
+    own = {name: _endpoints_of(context) or [DEFAULT_ENDPOINT] for name, context in sorted(contexts.items())}
+    matching = [name for name in own if _normal(endpoints) <= _normal(own[name])]
+    similar = [name for name in own if _hosts(endpoints) & _hosts(own[name])]
+    suggested = (matching or ([] if chosen in similar else similar) or [chosen])[0]
+    parts = []
+    if chosen:
+        parts.append(f"the context {chosen} was ignored, because it is for {','.join(own[chosen])}")
+    if suggested != chosen:
+        parts.append(f"the context {suggested} is for {','.join(own[suggested])}")
+    if not parts:
+        return ""
+    return f"{'; '.join(parts)}: if you mean that cluster, pass context={suggested!r} instead of an endpoint"
+
+
+def trusting(ca_cert: str) -> ssl.SSLContext:
+    """Return settings for TLS that trust the authorities in a file, or else those of the system."""
+    if not ca_cert:
+        return ssl.create_default_context()
+    path = Path(ca_cert)
+    try:
+        if not path.is_file() or not path.read_bytes().startswith((codecs.BOM_UTF8, *_UTF16_MARKS)):
+            return ssl.create_default_context(cafile=ca_cert)
+        # Only comments can have other characters than ASCII. Without any text, the system's CAs would be trusted.
+        return ssl.create_default_context(cadata=_read_text(path).encode("ascii", "ignore").decode() + "\n")
+    except (OSError, ValueError) as error:
+        raise ConfigError(f"the CA certificate in {ca_cert} can't be read: {error}") from None
+
+
 def _read_text(path: Path) -> str:
     """Read a file as editors save it. On Windows they write a byte-order mark, which tells UTF-8 from UTF-16."""
-    is_utf16 = path.read_bytes().startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    is_utf16 = path.read_bytes().startswith(_UTF16_MARKS)
     return path.read_text("utf-16" if is_utf16 else "utf-8-sig")
 
 
@@ -125,8 +183,8 @@ def _contexts_file(variables: Mapping[str, str]) -> Path | None:
     return Path(directory, "ecs", "contexts.yaml") if os.path.isabs(directory) else None
 
 
-def _read_context(variables: Mapping[str, str], name: str) -> dict[str, Any]:
-    """Return the context of that name, or else the current one. It is empty if there is no current one."""
+def _read_contexts(variables: Mapping[str, str], name: str) -> tuple[str, dict[str, dict[str, Any]]]:
+    """Return the given name, or else that of the current context or an empty one, and the contexts by their names."""
     path = _contexts_file(variables)
     try:
         file = _mapping(_yaml.parse(_read_text(path)) if path else None)
@@ -134,16 +192,21 @@ def _read_context(variables: Mapping[str, str], name: str) -> dict[str, Any]:
         contexts = _mapping(file.get("contexts"))
         for typed, meant in _misspelt(file, ("current", "contexts")):
             warnings.warn(f"{path} has the unknown setting {typed!r}; did you mean {meant!r}?")
-        context = _mapping(contexts.get(name))
+        # Only the chosen context has to be in order.
+        contexts = {each: _mapping(c) for each, c in contexts.items() if each == name or isinstance(c, dict)}
     except FileNotFoundError:
-        contexts, context = {}, {}
+        contexts = {}
     except (OSError, ValueError) as error:
-        raise ConfigError(f"the contexts in {path} can't be read: {error}") from None
+        remedy = ""
+        if isinstance(error, PermissionError) and path and os.name != "nt":
+            chown = f"sudo chown -R $USER {shlex.quote(str(path.parent))}"
+            remedy = f": if a command with sudo has given the file to root, run `{chown}`"
+        raise ConfigError(f"the contexts in {path} can't be read: {error}{remedy}") from None
     if name and name not in contexts:
         raise ConfigError(
             f"there is no context {name}: `ecsctl context ls` lists them, and `ecsctl context use NAME` chooses one"
         )
-    return context
+    return name, contexts
 
 
 def _check_context(context: dict[str, Any], needs_endpoints: bool) -> None:

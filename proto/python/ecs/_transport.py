@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import IO, Any, TypeVar
 
 from . import _interrupt
-from ._config import Access, find_again
+from ._config import Access, find_again, trusting
 from ._endpoint import BROKEN, NEVER, Endpoint, Request, basic
 from ._errors import APIError, ConfigError, Error, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage
 
@@ -202,10 +202,7 @@ class Transport:
 def _endpoints(access: Access) -> list[Endpoint]:
     tls = None
     if any(url.lower().startswith("https:") for url in access.endpoints):
-        try:
-            tls = ssl.create_default_context(cafile=access.ca_cert or None)
-        except OSError as error:
-            raise ConfigError(f"the CA certificate in {access.ca_cert} can't be read: {error}") from None
+        tls = trusting(access.ca_cert)
     return [Endpoint(url, basic(access.key, access.secret), tls) for url in access.endpoints]
 
 

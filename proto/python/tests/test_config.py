@@ -1,5 +1,8 @@
 """Choosing the cluster and the key."""
 
+from pathlib import Path
+from unittest import mock
+
 import ecs
 from ecs._config import DEFAULT_ENDPOINT, Access, resolve
 from fake import Case
@@ -56,8 +59,23 @@ class Precedence(Case):
 
     def test_the_secret_of_a_context_goes_to_no_other_cluster(self):
         for endpoint in "http://other:1", "a:1,other:1", "https://a:1", "a", "a:1/path":
-            with self.assertRaisesRegex(ecs.ConfigError, "secret are required"):
+            with self.assertRaisesRegex(ecs.ConfigError, "dev was ignored, because it is for http://a:1,http://b:1"):
                 self.resolve({"ECS_ENDPOINT": endpoint})
+
+    def test_the_context_that_may_be_meant_is_named(self):
+        for endpoint, meant in ("https://prod:1", "2024"), ("prod", "2024"), ("https://a:1", "dev"), ("x", "dev"):
+            with self.assertRaisesRegex(ecs.ConfigError, f"pass context='{meant}'"):
+                self.resolve({"ECS_ENDPOINT": endpoint})
+        self.file.write_text("contexts:\n  local: {endpoints: ['127.0.0.1:1'], key: k, secret: s}\n  broken: 3\n")
+        with self.assertRaisesRegex(ecs.ConfigError, "localhost:1: the context local is for http://127.0.0.1:1"):
+            self.resolve({"ECS_ENDPOINT": "localhost:1"})
+        with self.assertRaisesRegex(ecs.ConfigError, "secret are required"):
+            self.resolve({"ECS_ENDPOINT": "x"})
+
+    def test_contexts_that_belong_to_root_have_a_remedy(self):
+        with mock.patch.object(Path, "read_bytes", side_effect=PermissionError(13, "Permission denied")):
+            with self.assertRaisesRegex(ecs.ConfigError, "sudo chown -R"):
+                self.resolve({})
 
     def test_a_file_of_credentials_is_read_as_editors_save_it(self):
         for encoding in "utf-8-sig", "utf-16":

@@ -5,6 +5,7 @@ import ssl
 import threading
 import time
 import unittest
+from pathlib import Path
 from unittest import mock
 
 import ecs
@@ -224,6 +225,19 @@ class Connections(Case):
         self.assertEqual((node.seen, self.pauses), ([], []))
         batch = self.client(node, ca_cert=f"{self.certificates}/ca.crt").submit_batch("image", [], ["x" * 99999] * 10)
         self.assertEqual((batch.id, node.seen[0].body.count(b"\n")), ("0b1", 11))
+
+    @unittest.skipUnless(certificates, "Python can't create certificates, so TestPythonClient provides them")
+    def test_the_authority_is_read_as_editors_save_it(self):
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(f"{self.certificates}/node.pem")
+        node, saved = self.node(ACCEPTED, ACCEPTED, tls=tls), self.dir / "saved.crt"
+        text = "# Z\xfcrich\n" + Path(self.certificates, "ca.crt").read_text()
+        for encoding in "utf-8-sig", "utf-16":
+            saved.write_bytes(text.replace("\n", "\r\n").encode(encoding))
+            self.client(node, ca_cert=saved).submit("image")
+        saved.write_bytes("".encode("utf-16"))
+        with self.assertRaisesRegex(ecs.ConfigError, "saved.crt can't be read"):
+            self.client(node, ca_cert=saved)
 
     def test_a_proxy_is_used_for_other_machines(self):
         proxy, local = self.node(ACCEPTED), self.node(ACCEPTED)

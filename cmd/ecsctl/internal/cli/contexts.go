@@ -91,12 +91,21 @@ func ReadContexts(vars Vars) (*Contexts, error) {
 		err = textfile.WithoutValues(yaml.Unmarshal(data, f))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the contexts in %s: %w", path, err)
+		return nil, unreadableContexts(path, err)
 	}
 	if f.Contexts == nil {
 		f.Contexts = map[string]Context{}
 	}
 	return f, nil
+}
+
+// unreadableContexts has the remedy for a file that root has written with the user's HOME, as release 1.5.0 did.
+func unreadableContexts(path string, err error) error {
+	err = fmt.Errorf("read the contexts in %s: %w", path, err)
+	if errors.Is(err, fs.ErrPermission) && runtime.GOOS != "windows" {
+		return fmt.Errorf("%w: if a command with sudo has given the file to root, run `sudo chown -R $USER %q`", err, filepath.Dir(path))
+	}
+	return err
 }
 
 // ChangeContexts reads the contexts, passes them to the callback, and saves them if it succeeds. Only the user can read the file.

@@ -27,6 +27,7 @@ type Target struct {
 	contextFlag string
 	contextName string   // the name of the loaded context; empty if no context is used
 	context     Context  // set by useContext
+	whyUnused   string   // set by useContext if it uses no context for the given endpoint
 	renewal     *renewal // set by Access if it returns a credential from `ecsctl login`
 }
 
@@ -50,6 +51,10 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 		if key, secret, err = t.context.credentials(); err != nil {
 			return nil, "", "", nil, fmt.Errorf("read the key of context %s: %w", t.contextName, err)
 		}
+	}
+	if isSaved && t.whyUnused != "" {
+		return nil, "", "", nil, Usagef("there is no API key for %s: %s; otherwise set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret",
+			shownEndpoints(t.given(t.Endpoint, "ECS_ENDPOINT")), t.whyUnused)
 	}
 	if key == "" || secret == "" {
 		return nil, "", "", nil, Usagef("an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret (`ecsctl dev status` prints those of a dev cluster on this machine)")
@@ -84,6 +89,9 @@ func (t *Target) Cluster() (urls []string, roots *x509.CertPool, err error) {
 
 // LastLogin returns the name of the context that Cluster has used, and its Login, which may be nil.
 func (t *Target) LastLogin() (name string, _ *Login) { return t.contextName, t.context.Login }
+
+// ContextName returns the name of the context that Cluster has used, or "".
+func (t *Target) ContextName() string { return t.contextName }
 
 // CAFile returns the file from which Access has read the authorities, or "".
 func (t *Target) CAFile() string { return cmp.Or(t.given(t.CACert, "ECS_CA_CERT"), t.context.CACert) }
@@ -132,14 +140,15 @@ func (t *Target) useContext() error {
 		return err
 	}
 	name, endpoint := t.given(t.contextFlag, "ECS_CONTEXT"), t.given(t.Endpoint, "ECS_ENDPOINT")
-	if name = cmp.Or(name, f.Current); name == "" {
+	if name = cmp.Or(name, f.Current); name == "" && endpoint == "" {
 		return nil
 	}
 	c, known := f.Contexts[name]
-	if !known {
+	if name != "" && !known {
 		return Usagef("there is no context %s: `ecsctl context ls` lists them, and `ecsctl context use NAME` chooses one", name)
 	}
-	if endpoint != "" && t.contextFlag == "" && !c.hasEndpoints(endpoint) {
+	if name == "" || t.contextFlag == "" && !c.HasEndpoints(endpoint) {
+		t.whyUnused = f.explainUnused(name, endpoint)
 		return nil
 	}
 	if err := c.checkSpelling(); err != nil {
