@@ -51,6 +51,7 @@ func (f *Factory) Adopt(ctx context.Context, record journal.Record) *Runner {
 		Store: upload.Place{URL: record.StoreURL, Folder: record.StoreFolder}})
 	// The container already has its input files, so the runner need not wait for them.
 	r.adopted, r.arrival = &record, nil
+	r.life.setMayStart(true)
 	r.hosts.give(&record.Spec)
 	r.image.Store(&runtime.Image{ID: f.cfg.Damage.IDOf(record.Digest), Digest: record.Digest})
 	r.record.base.Begun, r.record.base.Digest = record.Begun, record.Digest

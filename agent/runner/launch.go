@@ -87,6 +87,7 @@ func (l *launcher) launch() error {
 
 // prepareContainer gets the task's image and input files. It then takes a warm container, or creates a new one.
 func (l *launcher) prepareContainer() error {
+	l.life.setMayStart(false) // The preparation is repeated if the image is removed in the meantime.
 	if err := l.fetch(); err != nil {
 		return err
 	}
@@ -94,6 +95,10 @@ func (l *launcher) prepareContainer() error {
 		return err
 	}
 	if err := l.keepPace(); err != nil {
+		return err
+	}
+	l.life.setMayStart(true)
+	if err := l.life.check(); err != nil {
 		return err
 	}
 	if err := l.takeGPUs(); err != nil {
@@ -118,10 +123,7 @@ func (l *launcher) keepPace() error {
 	}
 	defer l.stall.pause()()
 	l.resumeBackground()
-	if err := l.AwaitTurn(l.life.work, l.ID); err != nil {
-		return err
-	}
-	return l.life.check()
+	return l.AwaitTurn(l.life.work, l.ID)
 }
 
 // fetch pulls the task's image into l.image. Before and after the pull, it checks that the attempt may continue.

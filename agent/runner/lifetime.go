@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,11 @@ type lifetime struct {
 
 	killAt   atomic.Pointer[time.Time] // when a program that is being stopped is killed
 	hastened chan struct{}             // one slot: killAt was set, or is earlier than before
+
+	mu struct {
+		sync.Mutex
+		mayStart bool // the attempt is past its preparation, so it can't be recalled
+	}
 }
 
 func newLifetime(agent context.Context, id task.AttemptID, held *lease.Lease) *lifetime {
@@ -63,4 +69,21 @@ func (l *lifetime) askToEnd(why error, grace time.Duration) {
 		wait.Notify(l.hastened)
 	}
 	l.stop(why)
+}
+
+// recall ends the attempt's work if it is still being prepared, and otherwise does nothing. The leader can't decide
+// that, because the report of a start may be on its way.
+func (l *lifetime) recall(why *Stopped) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.mu.mayStart {
+		l.askToEnd(why, 0)
+	}
+}
+
+// setMayStart ends the time in which the attempt can be recalled, or begins it again.
+func (l *lifetime) setMayStart(mayStart bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.mayStart = mayStart
 }

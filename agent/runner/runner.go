@@ -385,7 +385,15 @@ func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 // Stop ends the attempt with the outcome and the reason in the argument "why". A running program gets its stop signal,
 // and is killed if it still runs after the grace period. Calling Stop again can shorten the grace period, but cannot
 // extend it.
-func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
+//
+// A stop with task.ReturnedReason ends only an attempt that is still being prepared.
+func (r *Runner) Stop(why *Stopped, grace time.Duration) {
+	if why.Reason == task.ReturnedReason {
+		r.life.recall(why)
+		return
+	}
+	r.life.askToEnd(why, grace)
+}
 
 // Saved reports whether the attempt was stopped because its sandbox is being paused (the outcome task.Paused). This
 // includes a stop that was requested before the agent restarted.

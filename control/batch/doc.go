@@ -19,6 +19,9 @@
 // its attempt, and only the agent's report that the program has not started returns it, so it cannot run twice. The
 // held items of a batch with a rate enter the queue again as new ones do, at most a second before their turns.
 //
+// A pause, a lower rate or a lower limit also recalls the items that nodes are still preparing, with or without a rate.
+// The state notes the recall, so a new leader sends it too. An agent ignores it if the program may already have started.
+//
 // # Results
 //
 // The entry that finishes an item's task appends 8 bytes to the batch: the index, the outcome and the exit code. A

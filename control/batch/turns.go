@@ -17,8 +17,8 @@ const (
 	// thousands of turns per second otherwise.
 	timerSlack = 10 * time.Millisecond
 	// An item waits on its node for as long as its preparation has taken, because it would have to repeat that after
-	// leaving. These are the bounds of that time. The upper one is below the default queue limit of waiting callers.
-	shortestPatience, longestPatience = 5 * time.Second, 30 * time.Second
+	// leaving. These are the bounds of that time.
+	shortestPatience, longestPatience = 5 * time.Second, state.LongestWaitOnNode
 )
 
 var (
@@ -36,8 +36,14 @@ func (s *Service) AwaitTurn(ctx context.Context, item *task.Task) (given bool, e
 	}
 	arrived := time.Now()
 	patience := min(max(arrived.Sub(item.Live().PlacedAt), shortestPatience), longestPatience)
-	waiting, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
+	// Until an upgrade is finalized, an item can't give its node back, so it keeps its place in the line.
+	mayReturn := s.log.Snapshot().LogVersion() >= state.LogVersionReturnedItems
+	waiting := ctx
+	if mayReturn {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, patience)
+		defer cancel()
+	}
 	err = turns.of(b).await(waiting, func(last time.Time) (due time.Time, err error) {
 		for err == nil {
 			var changed <-chan struct{}
@@ -46,8 +52,10 @@ func (s *Service) AwaitTurn(ctx context.Context, item *task.Task) (given bool, e
 			}
 			due = later(arrived, last.Add(intervalOf(b)))
 			switch {
-			case b.Paused || b.Running > b.Parallel || due.Sub(arrived) >= patience:
+			case mayReturn && (b.Paused || b.Running > b.Parallel || due.Sub(arrived) >= patience):
 				return due, errNotNear
+			case b.Paused:
+				err = wait.Signal(waiting, changed)
 			case time.Now().Before(due):
 				err = wait.Either(waiting, time.Until(due), changed, nil)
 			default:

@@ -161,6 +161,9 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 		if err := s.syncHosts(sn, t, attempt, tokens); err != nil {
 			return nil, err
 		}
+		if err := s.syncRecall(t, attempt); err != nil {
+			return nil, err
+		}
 		if grace, sent := stopped[attempt]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
 			stopped[attempt] = t.StopGrace
 			if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
@@ -179,6 +182,7 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 		}
 	}
 	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
+	maps.DeleteFunc(s.recalled, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
 	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
 	maps.DeleteFunc(s.hostsSent, func(attempt task.AttemptID, _ sentHosts) bool { return !present[attempt] })
 	s.tokens.keepOnly(present)

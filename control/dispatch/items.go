@@ -44,17 +44,28 @@ func (s *Server) AwaitTurn(ctx context.Context, m *ecsv1.TurnRequest) (*ecsv1.Tu
 
 // returnItem stops an attempt that waits for its turn. The agent's report then returns the item to its batch.
 func (s *Server) returnItem(ctx context.Context, agent *session, token *ecsv1.Token) error {
-	if s.cfg.Snapshot().LogVersion() < state.LogVersionReturnedItems {
-		return status.Error(codes.Unavailable, "the item's turn is not near") // The agent asks again.
-	}
-	stop := &ecsv1.StopAttempt{Token: token, Outcome: string(task.Cancelled), Reason: task.ReturnedReason}
-	if err := agent.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: stop}}); err != nil {
+	if err := agent.send(ctx, stopToReturn(token)); err != nil {
 		return err
 	}
 	// The agent ends its call when it has the stop. After an earlier answer it would ask again, and a turn could then
 	// overtake the stop.
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+// syncRecall tells the agent that an item is recalled. Only the agent knows whether it can still prevent the start. An
+// older one would also end a running program, so its items give their node back only when they ask for their turns.
+func (s *session) syncRecall(t *task.Task, attempt task.AttemptID) error {
+	if !state.IsRecalled(t) || s.recalled[attempt] || s.logVersion < state.LogVersionReturnedItems {
+		return nil
+	}
+	s.recalled[attempt] = true
+	return s.stream.Send(s.message(stopToReturn(wire.FromAttemptID(attempt))))
+}
+
+func stopToReturn(token *ecsv1.Token) *ecsv1.ControlMessage {
+	stop := &ecsv1.StopAttempt{Token: token, Outcome: string(task.Cancelled), Reason: task.ReturnedReason}
+	return &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: stop}}
 }
 
 // ProposeImage tells an agent which image the batch of one of its attempts runs. That is the first one that was proposed.

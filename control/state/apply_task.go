@@ -167,6 +167,9 @@ func (cmd Progress) apply(c *change) Outcome {
 	next.State = task.Running
 	next.Attempts = slices.Clone(t.Attempts)
 	next.Live().StartedAt = cmd.StartedAt
+	if IsRecalled(t) { // the recall came too late
+		next.Live().Reason = ""
+	}
 	if t.ResumeFor > 0 {
 		next.MovedDeadline, next.ResumeFor = c.now.Add(t.ResumeFor), 0
 	}
@@ -364,9 +367,7 @@ func (cmd Resume) apply(c *change) Outcome {
 func (c *change) resume(t *task.Task) {
 	next := *t
 	next.BackingOff = false
-	if t.Batch != "" && releasesAtRate(c.batches.get(t.Batch), c.logVersion) {
-		next.Hold.Since = c.now
-	}
+	c.awaitTurn(&next)
 	if c.logVersion >= logVersionFailedQuota || c.now.Before(t.RetryAt()) {
 		next.Attempts = slices.Clone(t.Attempts)
 		next.Attempts[len(next.Attempts)-1].RetryAt = c.now

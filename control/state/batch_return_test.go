@@ -66,3 +66,65 @@ func TestAnItemIsNotReturnedIfItMustEnd(t *testing.T) {
 		}
 	}
 }
+
+// addRecalledItems adds a slowed batch with two recalled items. One has started nevertheless, and has then been lost.
+func addRecalledItems(w *world) (lost, recalled task.ID) {
+	b := aBatch(84, 2, owned("recaller"))
+	b.Begin.Template.Spec.InfrastructureRetries = 1
+	w.register("recalling")
+	w.all(b, state.StartItems{Batch: b.ID, Items: make([]state.StartedItem, 2)})
+	first, second := w.place(b.Begin.ItemID(0), "recalling"), w.place(b.Begin.ItemID(1), "recalling")
+	w.must(state.UpdateBatch{Batch: b.ID, Rate: new(0.01)})
+	if started := w.must(state.Progress{AttemptID: first, StartedAt: w.now}).Task; started.Live().Reason != "" {
+		w.t.Errorf("got %+v, want no trace of the recall", started.Live())
+	}
+	w.must(state.LoseAttempt{AttemptID: first})
+	return first.Task, second.Task
+}
+
+func TestALostItemWaitsForItsTurn(t *testing.T) {
+	w := newWorld(t)
+	if lost, _ := addRecalledItems(w); !w.task(lost).Held() {
+		t.Errorf("got %+v, want it held", w.task(lost))
+	}
+	w = newWorld(t)
+	w.stamp = state.LogVersionReturnedItems - 1
+	if lost, other := addRecalledItems(w); !w.task(lost).InQueue() || state.IsRecalled(w.task(other)) {
+		t.Errorf("got %+v and %+v, want neither a hold nor a recall in an old log", w.task(lost), w.task(other))
+	}
+}
+
+func TestAChangeRecallsTheItemsThatCannotStartSoon(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change state.UpdateBatch
+		want   [2]bool
+	}{
+		"a pause":           {state.UpdateBatch{Paused: new(true)}, [2]bool{true, true}},
+		"a much lower rate": {state.UpdateBatch{Rate: new(0.01)}, [2]bool{true, true}},
+		"a lower rate":      {state.UpdateBatch{Rate: new(0.05)}, [2]bool{false, true}},
+		"a rate for both":   {state.UpdateBatch{Rate: new(0.1)}, [2]bool{}},
+		"a lower limit":     {state.UpdateBatch{Parallel: 1}, [2]bool{false, true}},
+		"no rate":           {state.UpdateBatch{Rate: new(0.0)}, [2]bool{}},
+	} {
+		w := newWorld(t)
+		batch, first, second := placePacedItems(w)
+		tc.change.Batch = batch
+		w.must(tc.change)
+		if got := [2]bool{state.IsRecalled(w.task(first.Task)), state.IsRecalled(w.task(second.Task))}; got != tc.want {
+			t.Errorf("%s: got the recalls %v, want %v", name, got, tc.want)
+		}
+	}
+}
+
+func TestAnItemListsOnlyItsLastReturns(t *testing.T) {
+	w := newWorld(t)
+	batch, attempt, _ := placePacedItems(w)
+	for range 3 * task.KeptAttempts {
+		w.must(returning(attempt))
+		w.must(state.ReleaseItems{Batch: batch, Items: []task.ID{attempt.Task}})
+		attempt = w.place(attempt.Task, "paced")
+	}
+	if got := w.task(attempt.Task); len(got.Attempts) != task.KeptAttempts || got.LastAttempt() != 3*task.KeptAttempts+1 {
+		t.Errorf("got %d attempts, of which the last has the number %d", len(got.Attempts), got.LastAttempt())
+	}
+}

@@ -35,20 +35,25 @@ func (cmd UpdateBatch) apply(c *change) Outcome {
 	}
 	b = c.batches.change(cmd.Batch)
 	b.Parallel = cmp.Or(cmd.Parallel, b.Parallel)
+	slowed := cmd.Rate != nil && isSlower(*cmd.Rate, b.Rate)
 	if cmd.Rate != nil {
 		c.changeRate(b, *cmd.Rate)
 	}
 	if cmd.Paused != nil {
 		b.Paused = *cmd.Paused
 	}
+	c.recallItems(b, slowed)
 	c.batches.noteImbalance(b)
 	return Outcome{}
 }
 
+// isSlower compares two rates, of which 0 means no limit.
+func isSlower(rate, than float64) bool { return rate > 0 && (than == 0 || rate < than) }
+
 // changeRate sets the rate of a batch. If that slows the batch down, its queued items are held. They would otherwise
 // fill the nodes and use up their time limits while they wait for their turns.
 func (c *change) changeRate(b *Batch, rate float64) {
-	if rate > 0 && (b.Rate == 0 || rate < b.Rate) {
+	if isSlower(rate, b.Rate) {
 		for _, t := range slices.Collect(openItems(c.tasks, b)) {
 			if t.InQueue() {
 				c.hold(t)

@@ -39,7 +39,7 @@ func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 // was reported. After the first lost attempt the task is queued at once, because its old
 // node is avoided. After further lost attempts, and after a failed program, it backs off.
 // Attempts that ended because their agent left the cluster, or because the object store failed,
-// don't count against the limits.
+// don't count against the limits. An item of a batch with a rate also waits for its turn.
 func (c *change) retry(t *task.Task, r *task.Result) bool {
 	if t.Saved != nil {
 		return c.continueSaved(t, r)
@@ -77,6 +77,9 @@ func (c *change) retry(t *task.Task, r *task.Result) bool {
 		last.ExitCode, last.HasExit, last.RetryAt = r.ExitCode, r.HasExit, at
 		t.BackingOff = true
 	}
+	if !t.BackingOff {
+		c.awaitTurn(t)
+	}
 	t.State = task.Pending // it keeps its place in the queue
 	return true
 }
@@ -103,7 +106,11 @@ func finalResult(t *task.Task, r task.Result) task.Result {
 	case t.StopAs == "":
 		lost, _ := t.Failures()
 		if r.Outcome.Infrastructure() && t.Spec.Delivery != task.AtMostOnce && lost > 1 {
-			r.Reason = fmt.Sprintf("%s (attempt %d, the last that its retries allow)", r.Reason, len(t.Attempts))
+			number := len(t.Attempts)
+			if t.Batch != "" { // an item may no longer list its first attempts
+				number = t.LastAttempt()
+			}
+			r.Reason = fmt.Sprintf("%s (attempt %d, the last that its retries allow)", r.Reason, number)
 		}
 	case t.StopAs == r.Outcome:
 		r.Reason = cmp.Or(t.StopReason, r.Reason, stopReason(t, t.StopAs))

@@ -112,6 +112,7 @@ func writeReplay(t *testing.T, name string) string {
 	m.w.must(state.SetBlock{Block: access.Block{Person: "ann@example.org", Stopped: true, ChangedBy: "k0"}})
 	addRetriesAndPins(m.w)
 	addReturnedItems(m.w)
+	addRecalledItems(m.w)
 	addReadResults(m.w)
 	addWithheldWork(m.w)
 	addHeldItems(m.w) // last, because other steps cancel all tasks

@@ -67,11 +67,39 @@ func TestItemsThatWaitForTheirTurnsHoldNoNode(t *testing.T) {
 				}
 				b.checkNodesAreFree()
 				time.Sleep(150 * time.Second)
-				if got := b.counts(); got.Succeeded != tc.starts || got.Waiting != items-tc.starts {
-					c.T.Errorf("got %+v, want %d items to have succeeded, and the others to wait", got, tc.starts)
+				got := b.counts()
+				if got.Succeeded < min(1, tc.starts) || got.Waiting < items-tc.starts {
+					c.T.Errorf("got %+v, want up to %d items to have started, and the others to wait", got, tc.starts)
 				}
 				b.update(api.BatchUpdate{Paused: new(false), Rate: new(rate)})
 				b.checkPace(rate, items)
+				b.checkReturns(1)
+			})
+		})
+	}
+}
+
+func TestItemsThatAreBeingPreparedGiveTheirNodesBackAtOnce(t *testing.T) {
+	for name, tc := range map[string]struct {
+		rate   float64
+		change api.BatchUpdate
+		most   int // items that stay on nodes
+	}{
+		"paused":             {10, api.BatchUpdate{Paused: new(true)}, 0},
+		"paused, never rate": {0, api.BatchUpdate{Paused: new(true)}, 0},
+		"slowed":             {10, api.BatchUpdate{Rate: new(1.0 / 90)}, 1},
+		"fewer at once":      {0, api.BatchUpdate{Parallel: 2}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Bubble(t, simulation.Options{Controls: 1}, func(c *simulation.Cluster) {
+				b := startPreparing(c, tc.rate, 12)
+				b.update(tc.change)
+				time.Sleep(time.Second)
+				if got := b.counts(); got.Running > tc.most || got.Running+got.Waiting != 12 {
+					c.T.Errorf("got %+v, want at most %d items on nodes", got, tc.most)
+				}
+				b.update(api.BatchUpdate{Paused: new(false), Rate: &tc.rate, Parallel: 12})
+				b.results()
 				b.checkReturns(1)
 			})
 		})
@@ -84,8 +112,8 @@ func TestALowerLimitReturnsTheItemsThatWaitForTheirTurns(t *testing.T) {
 		b.update(api.BatchUpdate{Parallel: 1})
 		b.checkPace(10, 14)
 		b.checkReturns(1)
-		if first := c.Leader().Snapshot().Task(task.ID(b.id + "-000000")); !first.Attempts[0].Returned() {
-			c.T.Errorf("got %+v, want no start while the batch has too many items on nodes", first.Attempts)
+		if second := c.Leader().Snapshot().Task(task.ID(b.id + "-000001")); !second.Attempts[0].Returned() {
+			c.T.Errorf("got %+v, want no start beyond the limit", second.Attempts)
 		}
 	})
 }
@@ -127,6 +155,8 @@ func TestEachItemRunsOnceHoweverItsPaceChanges(t *testing.T) {
 		simulation.Bubble(t, simulation.Options{Seed: seed}, func(c *simulation.Cluster) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			b := startPreparing(c, fastest, items)
+			// Each pause would begin the pull again, so the changes begin when the nodes have the image.
+			c.Until(2*time.Minute, "an item has run", func() bool { return b.counts().Succeeded > 0 })
 			for step := 0; b.counts().Succeeded < items/2; step++ {
 				rate := []float64{fastest, 1, 0.1, 0.001}[random.IntN(4)]
 				b.update(api.BatchUpdate{Paused: new(random.IntN(3) == 0), Rate: &rate, Parallel: 1 + random.IntN(20)})

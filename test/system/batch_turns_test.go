@@ -13,7 +13,7 @@ import (
 )
 
 // TestItemsThatWaitForTheirTurnsLeaveTheNodeToAnotherTeam has a node with room for two tasks. Two items wait for their
-// file there, which the store holds back until the batch has been paused or slowed.
+// file there, which the store holds back until the batch has been paused or slowed, and they have left.
 func TestItemsThatWaitForTheirTurnsLeaveTheNodeToAnotherTeam(t *testing.T) {
 	t.Parallel()
 	own, server := harness.OwnWithStore(t, "--controls", "1", "--agents", "1", "--agent-cpus", "2")
@@ -36,6 +36,10 @@ func TestItemsThatWaitForTheirTurnsLeaveTheNodeToAnotherTeam(t *testing.T) {
 		if _, err := client.UpdateBatch(t.Context(), id, change); err != nil {
 			t.Fatal(err)
 		}
+		harness.Within(t, 20*time.Second, "an item has left the node without its file", func() bool {
+			b, err := client.Batch(t.Context(), id, 0)
+			return err == nil && b.Counts.Running < 2
+		})
 		server.Set(store.Working)
 		out, said, _ := other.Ecsctl("run", "--cpus", "2", "--queue-timeout", "30s", harness.Busybox, "echo", "ran")
 		if out != "ran\n" {

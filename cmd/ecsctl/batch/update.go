@@ -45,9 +45,8 @@ func pauseCommand(e *cli.Env) *cobra.Command {
 		Use:   "pause NAME|ID",
 		Short: "Start no more items of a batch until it is resumed",
 		Long: `Start no more items of a batch, and no automatic retries, until ecsctl batch resume.
-Running programs continue to their end. Without --rate, an item that a node is already
-preparing starts too. With --rate, it gives its node back once it is prepared, and waits
-without using up a retry or a timeout.`,
+Running programs continue to their end. An item that is still getting its image or its
+files gives its node back, and waits without using up a retry or a timeout.`,
 		Example: "  ecsctl batch pause prices",
 	}, &api.BatchUpdate{Paused: new(true)})
 }
