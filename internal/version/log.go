@@ -48,6 +48,7 @@ package version
 //	   data sets and GPUs of tasks and nodes, a ceiling on GPUs, and their usage (release 1.5.0)
 //	11 tasks can allow kills for memory; a batch has one digest of its image, and one retry at a time;
 //	   an item whose turn is not near gives its node back, and the leader releases held items at their batch's rate;
+//	   an update of a batch recalls the items that are being prepared, and lost items wait for their turns;
 //	   results that were read are noted, and a new batch displaces no other;
 //	   a stopped batch can end its waiting items; a prewarm request names its key; E2B's tokens end with a login;
 //	   the runs of a schedule have its time zone; other batches of its name are not among its runs;
