@@ -61,7 +61,7 @@ func Probe(ctx context.Context, binary string, saved *Contents) (err error) {
 	own, _ := clusterfiles.OfCopy(data)
 	cmd := exec.CommandContext(ctx, binary, "--data-dir", data, "--name", "probe", "--zone", "probe", "--bootstrap-expect", "0", "--advertise", "127.0.0.1",
 		"--ca", own.CA, "--cert", own.Cert, "--key", own.Key, "--gossip-key", own.GossipKey,
-		"--seal-key", sealKey, "--htpasswd", "", "--drain", "0s",
+		"--seal-key", sealKey, "--htpasswd", "", "--audit-log", "", "--drain", "0s",
 		"--raft-addr", ports[0], "--rpc-addr", ports[1], "--http-addr", ports[2], "--health-addr", ports[3], "--gossip-addr", ports[4])
 	return runUntilReady(ctx, cmd, data)
 }
