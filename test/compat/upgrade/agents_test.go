@@ -18,7 +18,7 @@ import (
 // adopts.
 func (c *cluster) upgradeAgents(t *testing.T, l *load, p programs) {
 	t.Helper()
-	// The witness needs the engine's events. The oldest release has neither setting, and would now get the defaults.
+	// The witness needs the engine's events. The oldest release's files name neither setting.
 	installed.ChangeAgents(t, c.Dir, "runtime: docker\nwarm_count: 0")
 	agents := c.agents()
 	if err := agents[0].install(life, p); err != nil {
