@@ -157,6 +157,7 @@ func (cmd RevokeKey) revoke(c *change) Outcome {
 		return refuse(task.CodeLastAdmin, "this is the only admin key; create another one first")
 	}
 	if revoked >= maxRevokedKeys {
+		c.markWorkOf(oldest)
 		c.access.dropKey(oldest)
 	}
 	k := *old

@@ -35,13 +35,58 @@ func (sn *Snapshot) WorkOf(key string) (w Work) {
 }
 
 // KeyIsRevoked reports whether the key that has submitted a task is revoked. That includes the key of a blocked person
-// or of a removed access rule, but no key that has only expired.
+// or of a removed access rule, but no key that has only expired. Lifting a block does not help the earlier work,
+// which would otherwise get the secrets that were replaced in the meantime.
 func (sn *Snapshot) KeyIsRevoked(t *task.Task) bool {
 	if k := sn.Key(t.Submitter()); k != nil {
-		return !k.Counts()
+		return !k.Counts() || sn.predatesBlock(t, k.Person())
 	}
-	// All keys of teams are stored, and only revoked ones are ever dropped. Other keys may be in an htpasswd file.
+	// Only revoked keys are ever dropped, and then their work names them; see markWorkOf. Other keys may be in an
+	// htpasswd file.
 	return t.SubmittedBy != ""
+}
+
+// predatesBlock reports whether a task was submitted before the last change of a person's block. Nothing is submitted
+// during a block, so the time at which it was lifted separates old work from new work.
+func (sn *Snapshot) predatesBlock(t *task.Task, person string) bool {
+	block, found := sn.blocks.Get([]byte(access.FoldName(person)))
+	if !found {
+		return false
+	}
+	submitted := t.SubmittedAt
+	if b := sn.Batch(t.Batch); b != nil { // an item is as old as its batch
+		submitted = b.Template.SubmittedAt
+	}
+	// A prewarm request has no time. It continues after a block, as a schedule does.
+	return !submitted.IsZero() && submitted.Before(block.ChangedAt)
+}
+
+// markWorkOf sets SubmittedBy in the work of a revoked key that is about to be dropped, so that KeyIsRevoked does not
+// take it for a key in an htpasswd file. The work of a team has that field already.
+func (c *change) markWorkOf(k *access.Key) {
+	if k.Team != "" || c.logVersion < LogVersionEndedAccess {
+		return
+	}
+	for _, b := range valuesOf(c.batches.byID) {
+		if b.Template.Owner == k.ID {
+			template := *b.Template
+			template.SubmittedBy = k.ID
+			c.batches.change(b.ID()).Template = &template
+		}
+	}
+	for _, t := range valuesOf(c.tasks) {
+		if t.Owner == k.ID && t.State != task.Finished {
+			marked := *t
+			marked.SubmittedBy = k.ID
+			c.put(t, &marked)
+		}
+	}
+	c.prewarms = slices.Clone(c.prewarms) // snapshots share the old slice
+	for i := range c.prewarms {
+		if c.prewarms[i].Owner == k.ID {
+			c.prewarms[i].SubmittedBy = k.ID
+		}
+	}
 }
 
 // Submitter returns the API key that asked for the delivery. If a team's delivery is older than

@@ -54,6 +54,7 @@ func (m *merge) apply(c *change) Outcome {
 	}
 	revoked = revokedByAge(valuesOf(c.access.keysByID))
 	for _, k := range revoked[:max(0, len(revoked)-maxRevokedKeys)] {
+		c.markWorkOf(k)
 		c.access.dropKey(k)
 	}
 	m.blocks(c)

@@ -156,3 +156,24 @@ func addWithheldWork(w *world) {
 		w.t.Errorf("%d items have failed, want all 3", got.Failed())
 	}
 }
+
+func TestTheWorkOfADroppedKeyStaysRevoked(t *testing.T) {
+	w := newWorld(t)
+	w.must(state.PutKey{Key: aKey("old", access.Run)})
+	w.submit("stored", owned("old"))
+	w.submit("htpasswd", owned("other"))
+	w.must(aBatch(80, 3, owned("old")))
+	w.must(state.RevokeKey{ID: "old"})
+	for i := 0; w.sn().Key("old") != nil; i++ {
+		id := fmt.Sprint("passing", i)
+		w.must(state.PutKey{Key: aKey(id, access.Run)})
+		w.must(state.RevokeKey{ID: id})
+	}
+	sn := w.copy(state.Limits{}).Snapshot()
+	if !sn.KeyIsRevoked(sn.Task("stored")) || !sn.KeyIsRevoked(sn.Batch(batchID(80)).Template) {
+		t.Error("the work of the dropped key gets secrets again")
+	}
+	if sn.KeyIsRevoked(sn.Task("htpasswd")) {
+		t.Error("a key that was never stored counts as revoked")
+	}
+}

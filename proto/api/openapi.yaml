@@ -3179,7 +3179,8 @@ paths:
       operationId: unblockPerson
       summary: Lift the block of a person
       description: |
-        The person's schedules continue, but earlier credentials stay invalid. Requires the role `admin`.
+        The person's schedules continue, but earlier credentials stay invalid. Tasks and batches from before the block
+        still get no stored secrets, identity tokens or stored registry credentials. Requires the role `admin`.
       parameters:
         - {name: person, in: query, required: true, description: The name of the person., schema: {type: string}}
       responses:

@@ -91,7 +91,10 @@ func sayAffected(e *cli.Env, before *api.Access, person string, isStopped bool) 
 
 func accessUnblock(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "unblock PERSON", Args: cli.ExactlyOne("a person"),
-		Short:   "Let a blocked person log in again",
+		Short: "Let a blocked person log in again",
+		Long: "Let a blocked person log in again. Their schedules continue.\n\n" +
+			"Their tasks and batches from before the block still get no stored secrets, identity tokens or stored\n" +
+			"registry credentials. `ecsctl fork` and `ecsctl batch retry` continue such work.",
 		Example: "  ecsctl access unblock maria@example.com"}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		if err := client.UnblockPerson(ctx, args[0]); err != nil {

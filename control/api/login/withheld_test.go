@@ -40,3 +40,21 @@ func TestRemovingAccessStopsWorkThatUsesSecrets(t *testing.T) {
 		})
 	}
 }
+
+func TestLiftingABlockDoesNotHelpEarlierWork(t *testing.T) {
+	w := newWorld(t)
+	submit := func() *task.Task {
+		id := succeeds[api.Task](w, "POST", "/v2/tasks", apitest.Hello, as(w.logIn(ann))...).ID
+		return w.Snapshot().Task(task.ID(id))
+	}
+	earlier := submit()
+	succeeds[api.PersonBlock](w, "POST", "/v2/access/blocks", `{"person":"ANN@example.com"}`, boss...)
+	w.Want(204, "", "DELETE", "/v2/access/blocks?person="+ann, "", boss...)
+	later := submit()
+	if !w.Snapshot().KeyIsRevoked(earlier) {
+		t.Error("the task from before the block gets secrets again")
+	}
+	if w.Snapshot().KeyIsRevoked(later) {
+		t.Error("the task from after the block gets no secrets")
+	}
+}
