@@ -34,7 +34,7 @@ func (c *Contents) KeepRevocations(ctx context.Context, store objectstore.Store,
 		usable = usable || merged
 	}
 	// Without a backup's own files, the operator has chosen the store and the keys, and may have made a mistake.
-	if !usable && c.ca == nil || len(incarnations) == 0 && c.HasBackupsInStore() {
+	if !usable && c.ca == nil || len(incarnations) == 0 && c.MayHaveBackupsInStore() {
 		return fmt.Errorf("the object store has no usable backup of the cluster %s", c.State.Cluster())
 	}
 	// Each step of a rotation starts a backup, so the newest one has the current key, unless it is unusable or backups
@@ -45,10 +45,25 @@ func (c *Contents) KeepRevocations(ctx context.Context, store objectstore.Store,
 	return nil
 }
 
-// HasBackupsInStore reports whether the saved cluster knew of a backup in its object store.
-func (c *Contents) HasBackupsInStore() bool {
+// MayHaveBackupsInStore reports whether the saved cluster knew of a backup in its object store, or was set up to make
+// them. The state may be older than the first one.
+func (c *Contents) MayHaveBackupsInStore() bool {
 	_, found := c.State.Backups().Newest(state.BackupInStore)
-	return found
+	return found || c.hasSetting(storeSetting) && c.hasSetting(KeySetting)
+}
+
+// hasSetting reports whether a setting was not empty on some control node of the saved cluster.
+func (c *Contents) hasSetting(name string) bool {
+	settings := c.State.Settings()
+	if set, ok := settings.Set[name]; ok {
+		return set.Value != ""
+	}
+	for _, local := range settings.Local {
+		if local.Values[name] != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // listIncarnations returns the backups of each incarnation of the cluster, the newest first.

@@ -265,3 +265,15 @@ func TestRevocationsSurviveAChangeOfTheKeyForBackups(t *testing.T) {
 		}
 	}
 }
+
+func TestAStateFromBeforeTheFirstBackupExpectsBackups(t *testing.T) {
+	h := newHistory(t)
+	withStore := h.backUp(state.ChangeSettings{Set: map[string]string{storeSetting: "file:///store"}})
+	if h.read(withStore).MayHaveBackupsInStore() {
+		t.Error("backups are expected without a key for them")
+	}
+	withKey := h.backUp(state.ChangeSettings{Set: map[string]string{KeySetting: h.public}})
+	if !h.read(withKey).MayHaveBackupsInStore() {
+		t.Error("no backups are expected although they are turned on")
+	}
+}

@@ -91,10 +91,12 @@ func TestARestoreUndoesNoRevocation(t *testing.T) {
 	_, newAdmin, _ := strings.Cut(said, "No admin key")
 	fresh.says(there+printed(newAdmin, "export ECS_KEY")+"\necsctl keys ls", "restore")
 
-	// A file is restored even if the store cannot be read, but that is no success.
+	// If the store cannot be read, a file is restored only on request, and that is no success.
 	file := "--copy " + l.in("files") + l.key
 	drill.refused(drill.restore(file), leakedIsRevoked, "nothing was changed")
-	drill.refused(drill.restore("--yes "+file+" --object-store file://"+l.in("nowhere")),
+	unreadable := drill.restore("--yes " + file + " --object-store file://" + l.in("nowhere"))
+	drill.refused(unreadable, "nothing was changed", "--allow-revoked-keys")
+	drill.refused(unreadable+" --allow-revoked-keys",
 		"warning: later revocations could not be read", "is ready", "the cluster is restored, but later revocations")
 }
 

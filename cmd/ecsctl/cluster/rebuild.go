@@ -28,8 +28,8 @@ type rebuilder struct {
 }
 
 func defineWithoutBackups(c *cobra.Command, accepted *bool) {
-	c.Flags().BoolVar(accepted, "allow-revoked-keys", false, "continue without --key and --object-store although the "+
-		"cluster has backups, and accept that keys which only those know to be revoked work again")
+	c.Flags().BoolVar(accepted, "allow-revoked-keys", false, "continue without reading the backups in the object "+
+		"store, and accept that keys which only those know to be revoked work again")
 }
 
 func defineSealKey(c *cobra.Command, path *string) {
@@ -64,8 +64,8 @@ func (r rebuilder) keepRevocations(ctx context.Context, saved *backup.Contents) 
 	source := r.source
 	switch {
 	case *source == sourceFlags{} && r.sealKey == "":
-		if saved.HasBackupsInStore() && !r.withoutBackups {
-			return cli.Usagef("nothing was changed, because the cluster has backups in its object store, which may " +
+		if saved.MayHaveBackupsInStore() && !r.withoutBackups {
+			return cli.Usagef("nothing was changed, because the cluster makes backups in its object store, which may " +
 				"have later revocations: to keep those, add --key FILE --object-store URL; " +
 				"if you cannot read the backups, add --allow-revoked-keys to accept that revoked keys may work again")
 		}

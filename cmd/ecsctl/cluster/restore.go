@@ -81,9 +81,10 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 			"prints the join commands for other machines. Run it again after a failure, and it continues. It\n" +
 			"never replaces the state of a node. The node gets a copy of --object-store-credentials.\n\n" +
 			"It keeps the revocations, rotations and expiries of the later backups in the store, lists what\n" +
-			"else to redo, and prints a new admin key if none is valid.\n\n" +
+			"else to redo, and prints a new admin key if none is valid. If the store of a backup file cannot\n" +
+			"be read, it needs --allow-revoked-keys.\n\n" +
 			"A file of `ecsctl cluster snapshot` has no keys. It needs a stopped control node that has its\n" +
-			"files in /etc/ecs. Start that node afterwards. If the cluster has backups in its object store,\n" +
+			"files in /etc/ecs. Start that node afterwards. If the cluster makes backups in its object store,\n" +
 			"give --key and --object-store to keep their revocations, or else --allow-revoked-keys.\n\n" + restoreWarning + "\n" + copyWarning,
 		Example: "  ecsctl cluster restore s3://my-bucket --key backup.key\n  ecsctl cluster restore --copy /var/backups/ecs --key backup.key\n  ecsctl cluster restore state.snapshot"}
 	source.define(c)
@@ -97,14 +98,18 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return local.Command(c, "", func(ctx context.Context, args []string) error {
 		if isBackup(args[0]) || source != (sourceFlags{}) && !isSnapshot(args[0]) {
-			if cert != "" || raftAddr != "" || sealKey != "" || withoutBackups {
-				return cli.Usagef("--cert, --raft-addr, --seal-key and --allow-revoked-keys are only for a snapshot; " +
+			if cert != "" || raftAddr != "" || sealKey != "" {
+				return cli.Usagef("--cert, --raft-addr and --seal-key are only for a snapshot; " +
 					"a backup is restored with the control node's own settings")
+			}
+			if withoutBackups && (backup.Source{Place: args[0]}).InStore() {
+				return cli.Usagef("--allow-revoked-keys is only for a snapshot or a backup in a file")
 			}
 			if dataDir == enroll.ControlDir {
 				dataDir = ""
 			}
-			return restoreBackup(ctx, e, &source, args[0], backup.Restorer{Founder: newFounder(e, dataDir), Copy: separate}, yes)
+			restorer := backup.Restorer{Founder: newFounder(e, dataDir), Copy: separate}
+			return restoreBackup(ctx, e, &source, args[0], restorer, yes, withoutBackups)
 		}
 		addr, err := backup.RaftAddress(raftAddr)
 		if err != nil {
@@ -143,7 +148,7 @@ func clusterRecover(e *cli.Env) *cobra.Command {
 		Short: "Recover the cluster from one surviving control node after the majority was permanently lost",
 		Long: "Run this command as root on the machine of the surviving control node while that is\n" +
 			"stopped. Start it afterwards. Then additional control nodes can join.\n\n" +
-			"If the cluster has backups in its object store, give --key and --object-store to keep\n" +
+			"If the cluster makes backups in its object store, give --key and --object-store to keep\n" +
 			"their revocations, or else --allow-revoked-keys.\n\n" + recoverWarning,
 		Example: "  ecsctl cluster recover --key backup.key --object-store s3://my-bucket\n" +
 			"  ecsctl cluster recover --allow-revoked-keys"}

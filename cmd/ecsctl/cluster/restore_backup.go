@@ -38,8 +38,11 @@ func isSnapshot(place string) bool {
 	return err == nil && info.Mode().IsRegular() && !isBackup(place)
 }
 
-// restoreBackup restores the backup in a place, and prints what `cluster init` does.
-func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place string, r backup.Restorer, yes bool) error {
+// restoreBackup restores the backup in a place, and prints what `cluster init` does. withoutBackups accepts that the
+// later backups of a backup file cannot be read.
+func restoreBackup(
+	ctx context.Context, e *cli.Env, source *sourceFlags, place string, r backup.Restorer, yes, withoutBackups bool,
+) error {
 	found, err := source.read(ctx, place)
 	if err != nil {
 		return err
@@ -58,6 +61,10 @@ func restoreBackup(ctx context.Context, e *cli.Env, source *sourceFlags, place s
 	unread := source.keepRevocations(ctx, cmp.Or(found.Store, saved.Store()), saved)
 	if unread != nil && source.InStore() {
 		return fmt.Errorf("nothing was changed, because %w", unread)
+	}
+	if unread != nil && !withoutBackups {
+		return cli.Usagef("nothing was changed, because %w. If you cannot read the store, "+
+			"add --allow-revoked-keys to accept that revoked keys may work again", unread)
 	}
 	// A run that continues an interrupted one does not call Confirm.
 	showChanges := sync.OnceFunc(func() { printChanges(e, saved) })
