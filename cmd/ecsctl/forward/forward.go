@@ -10,12 +10,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
 	"ecs/cmd/ecsctl/tasks"
+	"ecs/internal/access"
 	"ecs/internal/wait"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
@@ -32,7 +34,10 @@ address of a task. LOCAL is the same as PORT unless it is given; with 0 a free p
 chosen. The command prints each address, and runs until Ctrl-C or the end of the task.
 
 The task must accept commands (run --detach or --exec), but needs no network. Everyone who
-can connect to the local address reaches the port without a key.`,
+can connect to the local address reaches the port without a key.
+
+After "ecsctl login", each connection ends when the credential with which it was opened
+expires. An admin sets the life of credentials with "ecsctl access allow --life".`,
 		Example: "  ecsctl forward box 8000\n  ecsctl forward box 8080:80 0:5432",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -151,7 +156,7 @@ func (f *forwarder) accept(ctx context.Context, listener net.Listener, port uint
 }
 
 // serve passes one connection on, until both directions have ended or one has failed. It returns an
-// error only if the port can't be reached.
+// error if the port can't be reached, or if the end of a login may have broken the connection.
 func (f *forwarder) serve(ctx context.Context, local *net.TCPConn, port uint16) error {
 	defer local.Close()
 	remote, err := attach.Dial(ctx, f.client, f.task, port)
@@ -159,7 +164,9 @@ func (f *forwarder) serve(ctx context.Context, local *net.TCPConn, port uint16) 
 		return err
 	}
 	defer remote.Close()
+	var aborted atomic.Bool
 	abort := func() {
+		aborted.Store(true)
 		// A reset tells the local program that what it has read is incomplete. Errors don't matter here.
 		_, _, _ = local.SetLinger(0), local.Close(), remote.Close()
 	}
@@ -172,15 +179,32 @@ func (f *forwarder) serve(ctx context.Context, local *net.TCPConn, port uint16) 
 			_ = remote.CloseWrite() // the other direction notices a failure
 		}
 	})
-	if _, err := io.Copy(local, remote); err != nil || local.CloseWrite() != nil {
+	var broken error
+	noteBreak := func() {
+		if !aborted.Load() {
+			broken = explainBreak(f.client.KeyID())
+		}
+	}
+	if _, err := io.Copy(local, readerOf{remote, noteBreak}); err != nil || local.CloseWrite() != nil {
 		abort()
 	}
-	return nil
+	return broken
+}
+
+// explainBreak returns what to say about a connection that the cluster has broken off, or nil unless the key is that of
+// a login. The cluster gives no reason.
+func explainBreak(key string) error {
+	if _, _, isLogin := access.SplitPersonKey(key); !isLogin {
+		return nil
+	}
+	return errors.New("a connection was reset, which happens when the login's credential with which it was opened " +
+		"expires, or when the program or its node fails; for longer connections, use an API key, " +
+		"or ask an admin for a longer `ecsctl access allow --life`")
 }
 
 // readerOf reads a connection, and calls failed if that fails.
 type readerOf struct {
-	conn   net.Conn
+	conn   io.Reader
 	failed func()
 }
 

@@ -2,8 +2,21 @@ package forward
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+
+	"ecs/internal/access"
 )
+
+func TestABreakIsExplainedToALogin(t *testing.T) {
+	login := access.PersonKey(strings.Repeat("a", access.RuleIDLength), "ann@example.com")
+	if err := explainBreak(login); err == nil || !strings.Contains(err.Error(), "--life") {
+		t.Errorf("got %v, want the remedy", err)
+	}
+	if err := explainBreak("key"); err != nil {
+		t.Errorf("got %v for an API key", err)
+	}
+}
 
 func TestRoutesAreParsed(t *testing.T) {
 	for text, want := range map[string]route{
