@@ -26,7 +26,7 @@ func (h *Env) Identify(r *route.Request) (access.Principal, error) {
 		who, until, ok := porttoken.Signer(h.Tokens).Check(token, porttoken.Scope{Task: id})
 		if ok && (until.IsZero() || h.Now().Before(until)) {
 			if t := h.State.Snapshot().Task(task.ID(id)); t == nil || !porttoken.IsRevoked(token, t) {
-				return who, nil
+				return who.WithToken(until), nil // Unlike a link, this token expires only with its login.
 			}
 			if r.Header.Get(HeaderToken) == "" {
 				return access.Principal{}, h.Gate.Refuse(r, porttoken.TrafficTokenRevoked)

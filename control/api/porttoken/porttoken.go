@@ -73,7 +73,7 @@ func (s Signer) Check(token string, scope Scope) (who access.Principal, until ti
 	if who, ok = auth.Signer(s).Check(token, scope.grant(seconds, issuedIn)); ok && seconds > 0 {
 		until = time.Unix(seconds, 0)
 	}
-	return who.WithToken(until), until, ok
+	return who, until, ok
 }
 
 // grant writes 128 bits of the MAC in hexadecimal, which keeps links short and safe from the markup of chats.

@@ -35,7 +35,7 @@ func (h *Resource) identifyBuilder(r *route.Request) (access.Principal, error) {
 	q := r.URL.Query()
 	expires, _ := strconv.ParseInt(q.Get("expires"), 10, 64) // the signature covers it
 	if who, ok := h.Tokens.Check(q.Get("signature"), uploadGrant(q)); ok && who.Key == q.Get("key") && h.Now().Unix() < expires {
-		return who.WithToken(time.Unix(expires, 0)), nil
+		return who, nil
 	}
 	return access.Principal{}, h.Gate.Refuse(r, "the URL of the upload is wrong or has expired, or "+
 		route.KeyEnded+"; build the template again")
