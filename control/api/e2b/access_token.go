@@ -16,7 +16,7 @@ import (
 
 // expirySteps is the number of times at which a token can expire during the life of a login. A signed URL does not
 // reveal its token, so the cluster has to try each of them.
-const expirySteps = 60
+const expirySteps = 12
 
 // Terms are what an access token says besides its key.
 type Terms struct {
@@ -29,11 +29,14 @@ type Terms struct {
 
 // NewTerms returns the terms of a new token for a sandbox. The token of a login expires up to one of the expirySteps
 // before the login does.
-func NewTerms(sn *state.Snapshot, caller access.Principal, t *task.Task) Terms {
+func NewTerms(sn *state.Snapshot, caller access.Principal, t *task.Task, now time.Time) Terms {
 	terms := Terms{Generation: Generation(t)}
 	step := expiryStep(sn, caller.Key)
 	if step > 0 && !caller.Until.IsZero() && sn.LogVersion() >= state.LogVersionEndedAccess {
 		terms.Until = caller.Until.Unix() / step * step
+		if terms.HasExpired(now) { // The token then allows calls, but only a node that has seen it accepts its URLs.
+			terms.Until = caller.Until.Unix()
+		}
 	}
 	return terms
 }

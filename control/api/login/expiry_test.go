@@ -38,7 +38,7 @@ func TestLinksAndTokensEndWithTheirLogin(t *testing.T) {
 	signed := "/files?path=/a&signature=v1_" + url.QueryEscape(base64.RawStdEncoding.EncodeToString(sum[:]))
 	inBox := func(token string) []string { return []string{"E2b-Sandbox-Id", box.SandboxID, "X-Access-Token", token} }
 
-	w.shift.Store(int64(58 * time.Minute))
+	w.shift.Store(int64(54 * time.Minute))
 	w.Want(200, "", "GET", signed, "") // This comes first, so that the node has to search for the token.
 	w.Want(200, "", "GET", "/files?path=/a", "", inBox(box.EnvdAccessToken)...)
 

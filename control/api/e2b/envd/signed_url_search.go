@@ -25,8 +25,8 @@ const (
 	recentSigners = 256
 	// maxComputed is how many tokens are kept from one search to the next. Each takes about 300 bytes.
 	maxComputed = 50_000
-	// A search tries every pair of a team's keys and sandboxes only if there are at most maxTeamPairs pairs. Otherwise it tries only the key
-	// that created each sandbox, so that no team can make searches slow for the others.
+	// A search tries one candidate for each sandbox, and at most maxTeamPairs more for each team, so that no team can
+	// make searches slow for the others.
 	maxTeamPairs = 20_000
 	// The pause after a search is searchRest times the search's duration, so that searches use at most a quarter of a core.
 	searchRest = 3
@@ -219,8 +219,8 @@ func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.
 			}
 			its, known := s.computed[c]
 			if terms := s.terms(c); !known || its.stamps != stamps[c.key] || its.generation != terms.Generation {
-				if len(s.computed) == maxComputed {
-					clear(s.computed) // most of them belong to sandboxes that have ended
+				if !known {
+					s.makeRoom()
 				}
 				its = stampedTokens{stamps: stamps[c.key], generation: terms.Generation}
 				for token := range s.api.Tokens.Expected(c.key, terms.AccessTo(c.sandbox)) {
@@ -235,8 +235,19 @@ func (s *signers) matching(signed *signature, candidates iter.Seq[signer]) iter.
 	}
 }
 
-// allSigners yields each sandbox with the key that has created it, and then with the other keys of its team. If a task ID is given, it
-// considers no other sandbox.
+// makeRoom forgets the tokens of a random signer if the cache is full. Forgetting all or the oldest would leave nothing
+// for the next search if there are more candidates than places.
+func (s *signers) makeRoom() {
+	for c := range s.computed {
+		if len(s.computed) < maxComputed {
+			return
+		}
+		delete(s.computed, c)
+	}
+}
+
+// allSigners yields each sandbox with the key that has created it, and then the teamSigners of each team. If a task ID
+// is given, it considers no other sandbox.
 func allSigners(sn *state.Snapshot, only task.ID, now time.Time) iter.Seq[signer] {
 	return func(yield func(signer) bool) {
 		keys, sandboxes := map[string][]string{}, map[string][]*task.Task{} // by team
@@ -247,23 +258,48 @@ func allSigners(sn *state.Snapshot, only task.ID, now time.Time) iter.Seq[signer
 		}
 		for t := range sn.Unfinished() {
 			if t.Spec.Idle && (only == "" || only == t.ID) {
-				for c := range signersOf(sn, t, now) {
-					if !yield(c) {
-						return
-					}
+				if !yield(signer{key: t.Submitter(), sandbox: string(t.ID)}) {
+					return
 				}
 				sandboxes[t.Owner] = append(sandboxes[t.Owner], t)
 			}
 		}
+		expiries := func(key string) iter.Seq[int64] { return e2b.PossibleExpiries(sn, key, now) }
 		for team, members := range keys {
-			if len(members)*len(sandboxes[team]) > maxTeamPairs {
-				continue
+			for c := range teamSigners(members, sandboxes[team], expiries) {
+				if !yield(c) {
+					return
+				}
 			}
-			for _, t := range sandboxes[team] {
-				for _, key := range members {
-					if key != t.Submitter() && !yield(signer{key: key, sandbox: string(t.ID)}) {
-						return
-					}
+		}
+	}
+}
+
+// teamSigners yields at most maxTeamPairs candidates. It begins with the expiring tokens of the sandboxes that logins
+// have created, the newest sandbox first. The pairs of the team's keys and sandboxes follow if all of them fit.
+// It reorders sandboxes.
+func teamSigners(keys []string, sandboxes []*task.Task, expiries func(key string) iter.Seq[int64]) iter.Seq[signer] {
+	return func(yield func(signer) bool) {
+		slices.SortFunc(sandboxes, func(a, b *task.Task) int { return cmp.Compare(b.Seq, a.Seq) })
+		left := maxTeamPairs
+		for _, t := range sandboxes {
+			for until := range expiries(t.Submitter()) {
+				if until == 0 { // allSigners has yielded it
+					continue
+				}
+				if left == 0 || !yield(signer{t.Submitter(), string(t.ID), until}) {
+					return
+				}
+				left--
+			}
+		}
+		if len(keys)*len(sandboxes) > left {
+			return
+		}
+		for _, t := range sandboxes {
+			for _, key := range keys {
+				if key != t.Submitter() && !yield(signer{key: key, sandbox: string(t.ID)}) {
+					return
 				}
 			}
 		}

@@ -136,7 +136,7 @@ func (h *Resource) domain(r *route.Request) string {
 
 func (h *Resource) describeWithToken(r *route.Request, t *task.Task) (s Sandbox, err error) {
 	s = h.describe(r, t)
-	terms := e2b.NewTerms(h.State.Snapshot(), r.Caller, t)
+	terms := e2b.NewTerms(h.State.Snapshot(), r.Caller, t, h.Now())
 	if s.Token, err = h.Tokens.Issue(r.Caller, terms.AccessTo(s.ID)); err != nil {
 		return Sandbox{}, err
 	}
