@@ -145,14 +145,23 @@ func (cmd PauseWaiting) apply(c *change) Outcome {
 	if t == nil || t.State != task.Pending || t.Saved == nil || t.Paused != nil || t.LastAttempt() != cmd.After {
 		return Outcome{Task: t, Existed: true}
 	}
-	if last := t.Attempt(cmd.After); last.Outcome != task.Paused && !last.StartedAt.IsZero() { // a resume that is given up must not hide a loss
-		why := cmp.Or(last.Reason, string(last.Outcome))
-		if t.Rollback != nil {
-			why = cmp.Or(t.Rollback.Reason, why)
-		}
-		return Outcome{Task: c.pauseWaiting(t, task.PauseLost, lostReason(t, why))}
+	if lost := lossBeforeWaiting(t); lost != "" { // a resume that is given up must not hide a loss
+		return Outcome{Task: c.pauseWaiting(t, task.PauseLost, lost)}
 	}
 	return Outcome{Task: c.pauseWaiting(t, task.PauseRequested, pausedOnRequest)}
+}
+
+// lossBeforeWaiting says what a pending sandbox with saved files has lost with its last container, or returns "".
+func lossBeforeWaiting(t *task.Task) string {
+	last := t.Attempt(t.LastAttempt())
+	if last.Outcome == task.Paused || last.StartedAt.IsZero() {
+		return ""
+	}
+	why := cmp.Or(last.Reason, string(last.Outcome))
+	if t.Rollback != nil {
+		why = cmp.Or(t.Rollback.Reason, why)
+	}
+	return lostReason(t, why)
 }
 
 func (cmd ResumeSandbox) apply(c *change) Outcome {

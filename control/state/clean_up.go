@@ -27,7 +27,7 @@ func (cmd NotePauseAsked) apply(c *change) Outcome {
 }
 
 // CleanUp cancels a task that a client no longer needs, unless Keeps is true. A sandbox that is kept is paused again
-// if it has been resumed.
+// if it has been resumed, or if its pause has failed.
 type CleanUp struct {
 	Task   task.ID
 	Reason string        // as in Stop
@@ -62,10 +62,45 @@ func (cmd CleanUp) apply(c *change) Outcome {
 		return Outcome{Err: ErrLogVersionPending("a clean-up")}
 	case t == nil || !cmd.Keeps(t):
 		return Stop{Task: cmd.Task, Outcome: task.Cancelled, Reason: cmd.Reason, Grace: cmd.Grace}.apply(c)
-	case t.Paused != nil || isPausing(t):
+	case t.Paused != nil || t.PauseWanted:
 		return Outcome{Task: t, Existed: true}
 	case t.State == task.Pending:
-		return PauseWaiting{Task: t.ID, After: t.LastAttempt()}.apply(c)
+		return c.pauseAgain(t)
+	case t.PauseAskedFor == t.LastAttempt(): // That pause may have failed, and nobody is left to repeat it.
+		return Outcome{Task: c.wantPause(t)}
+	case isPausing(t):
+		return Outcome{Task: t, Existed: true}
+	case t.IsResuming() && wasPausedUnasked(t): // A wanted pause would count as a requested one.
+		next := *t
+		next.ResumeFor = min(t.ResumeFor, briefResume)
+		c.put(t, &next)
+		return Outcome{Task: &next}
 	}
 	return Outcome{Task: c.wantPause(t)}
+}
+
+// briefResume is the time to the deadline of a sandbox that is no longer needed, but is being started already.
+const briefResume = time.Second
+
+// wasPausedUnasked reports whether a sandbox has the files of a pause by default, and was never paused on request.
+func wasPausedUnasked(t *task.Task) bool {
+	return t.Spec.PauseByDefault && isAutomatic(t.Saved.PausedFor())
+}
+
+// pauseAgain takes a sandbox out of the queue, without making it stay for longer than its earlier pause would have.
+func (c *change) pauseAgain(t *task.Task) Outcome {
+	if t.State != task.Pending || !wasPausedUnasked(t) {
+		return PauseWaiting{Task: t.ID, After: t.LastAttempt()}.apply(c)
+	}
+	next := *t
+	switch lost := lossBeforeWaiting(t); {
+	case lost != "":
+		c.pause(&next, task.PauseLost, lost)
+	case t.Saved.PausedFor() == task.PauseIdle:
+		c.pause(&next, task.PauseIdle, "it was paused because "+t.Spec.UnusedReason())
+	default:
+		c.pause(&next, task.PauseDeadline, pausedAtDeadline)
+	}
+	c.put(t, &next)
+	return Outcome{Task: &next}
 }

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"testing"
+	"time"
 
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -27,7 +28,7 @@ func TestACleanUpKeepsWhatWasPaused(t *testing.T) {
 		want, keepResumed string
 	}{
 		"never paused":        {func(*world) {}, ended, ended},
-		"being saved":         {(*world).askForPause, running, running},
+		"being saved":         {(*world).askForPause, pausing, pausing},
 		"saved, not yet gone": {func(w *world) { w.must(w.saving("box", "ab", task.PauseIdle)) }, running, running},
 		"paused":              {(*world).pauseBox, paused, paused},
 		"paused when idle":    {func(w *world) { w.saveBox("ab", task.PauseIdle) }, paused, paused},
@@ -56,6 +57,27 @@ func TestACleanUpKeepsWhatWasPaused(t *testing.T) {
 				t.Errorf("%s, with KeepResumed %v: the sandbox is %s, want %s", name, keepResumed, got, want)
 			}
 		}
+	}
+}
+
+func TestACleanUpDoesNotProlongAPauseByDefault(t *testing.T) {
+	for _, placed := range []bool{false, true} {
+		w := imageWorld(t)
+		w.runBox("box", pausingByDefault)
+		w.pauseBoxByDefault("ab")
+		w.resumeBox()
+		if placed {
+			attempt := w.place("box", "boxes")
+			w.must(state.CleanUp{Task: "box"})
+			w.must(state.Progress{AttemptID: attempt, StartedAt: w.now})
+			if left := w.task("box").Deadline().Sub(w.now); left > time.Second {
+				t.Errorf("the sandbox runs for another %v", left)
+			}
+			w.pauseBoxByDefault("abc")
+		}
+		w.must(state.CleanUp{Task: "box"})
+		w.wantBox("deadline")
+		w.wantBoxKeptFor(w.task("box").Spec.Retention)
 	}
 }
 

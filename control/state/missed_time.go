@@ -90,7 +90,9 @@ func (c *change) renewPause(t *task.Task) *task.Task {
 func (c *change) wantPause(t *task.Task) *task.Task {
 	next := *t
 	next.PauseWanted = true
-	keepPaused(&next)
+	if t.Saved != nil {
+		keepPaused(&next)
+	}
 	c.put(t, &next)
 	return &next
 }

@@ -32,7 +32,7 @@ func (cmd WithdrawResume) apply(c *change) Outcome {
 	if len(next.ResumeTickets) > 0 {
 		return Outcome{Task: &next}
 	}
-	return PauseWaiting{Task: t.ID, After: t.LastAttempt()}.apply(c)
+	return c.pauseAgain(&next)
 }
 
 // join notes that one more caller wants a sandbox to run that is not paused.

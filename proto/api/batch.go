@@ -180,8 +180,7 @@ type Batch struct {
 	// ResultsGone is how many results the cluster has deleted although the batch still exists.
 	ResultsGone int `json:"results_gone,omitzero"`
 	// Warning says what may not work as meant and what to do about it.
-	// It is for the response to a submission, a retry or an update. Client.Batch returns one
-	// only if the batch has the name of a schedule that has not started it.
+	// It is for the response to a submission, a retry or an update.
 	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`
@@ -200,6 +199,9 @@ type Batch struct {
 	// AmbiguousBecause is set if the batch was found by its name, and the caller may have meant another batch of that
 	// name, which it lists. Do not change, retry or delete the batch then, unless the user gives its ID.
 	AmbiguousBecause string `json:"ambiguous_because,omitempty"`
+	// OwnUnfinished is set if the batch was found by its name, which hides an unfinished batch that the caller's key
+	// has started. It is the ID of that batch. A caller who waits for the name probably means that one.
+	OwnUnfinished string `json:"own_unfinished,omitempty"`
 	// WaitingBecause says why the next item waits, while none is running or the batch is paused.
 	WaitingBecause string `json:"waiting_because,omitempty"`
 	// LimitedBecause says why items wait while the batch makes progress. Only Client.Batch returns it, and Webhook.

@@ -4736,7 +4736,7 @@ components:
         item_files: {type: boolean, description: Each item has files of its own}
         item_files_stored: {type: integer, description: 'The number of items, counted from the first item, whose own files are in the object store'}
         results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
-        warning: {type: string, description: 'A warning with advice on what to do. It is for the response to a submission, a retry or an update. `GET /v2/batches/{id}` has it only if the batch has the name of a schedule that has not started it.'}
+        warning: {type: string, description: 'A warning with advice on what to do. It is for the response to a submission, a retry or an update.'}
         image_digest: {type: string, description: 'The digest of the one image that all items run. The field is absent until an item has looked up the tag.'}
         retry_of: {type: string, description: 'If this batch is a retry, the id of the batch whose unsuccessful items it repeats'}
         retries: {type: array, items: {type: string}, description: 'The ids of the batch''s retries and of their retries, the oldest first. Only `GET /v2/batches/{id}` returns this field.'}
@@ -4745,6 +4745,7 @@ components:
         scheduled: {type: boolean, description: 'The schedule with the batch''s name has started the batch'}
         catch_up_at: {type: string, format: date-time, description: 'The earlier time for which somebody has started this run of a schedule, or the run that it retries'}
         ambiguous_because: {type: string, description: 'Lists the batches that you may have meant, if another batch of this name is unfinished, or if the name hides one of your own. Do not change, retry or delete the batch then without asking for an id. The field is set only if you asked for the batch by its name.'}
+        own_unfinished: {type: string, description: 'The id of an unfinished batch that your key has started under this name, although the name stands for this run. If you are waiting for a batch, you probably mean that one. The field is set only if you asked for the batch by its name.'}
         outdated_because: {type: string, description: 'Says that the results are older than you may expect, because the schedule has not started a run that was due after this batch had finished. The field is set only if you asked for the batch by its name.'}
         waiting_because: {type: string, description: 'Why the next item is waiting. The field is set only while no item is running, or while the batch is paused.'}
         limited_because: {type: string, description: 'Why items wait while the batch makes progress, such as a full cluster, `parallel` or `rate`. Only `GET /v2/batches/{id}` returns this field.'}

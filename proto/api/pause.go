@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 )
 
@@ -115,10 +116,33 @@ type Forks struct {
 	Refused *Problem `json:"refused,omitempty"`
 }
 
+// pauseCalls tells Sandbox.Close what has become of the calls of Pause since the last Resume.
+type pauseCalls struct {
+	succeeded atomic.Bool
+	unsettled atomic.Bool // The last call is in progress, or has failed.
+}
+
+func (p *pauseCalls) forget() {
+	p.succeeded.Store(false)
+	p.unsettled.Store(false)
+}
+
+// canNeverPause reports whether an error of Pause means that there are no files to keep.
+func canNeverPause(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && (p.Code == CodeNoStore || p.Code == CodeNotIdle || p.Code == CodeNotFound)
+}
+
 // Pause saves the files of an idle task and ends its processes. The task then holds no CPU or memory until Resume. If the
 // files cannot be saved, the task keeps running. Pausing a paused task changes nothing.
 func (s *Sandbox) Pause(ctx context.Context) (*Task, error) {
-	return fetchOrNil[Task](ctx, s, call{method: http.MethodPost, path: "/pause", wait: commitWithin})
+	s.pauses.unsettled.Store(true)
+	t, err := fetchOrNil[Task](ctx, s, call{method: http.MethodPost, path: "/pause", wait: commitWithin})
+	if err == nil {
+		s.pauses.succeeded.Store(true)
+	}
+	s.pauses.unsettled.Store(err != nil && !canNeverPause(err))
+	return t, err
 }
 
 // Resume starts a paused sandbox from its files, and waits until it runs. Its deadline is deadlineIn after that, or its
@@ -130,15 +154,26 @@ func (s *Sandbox) Resume(ctx context.Context, deadlineIn time.Duration) (*Task, 
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.ResumeIgnoringStart(ctx, deadlineIn)
+	t, err := resumeAndWait(ctx, s, deadlineIn)
 	if err == nil {
 		err = s.awaitStartCommand(ctx, before)
+	}
+	if err == nil {
+		s.pauses.forget()
 	}
 	return t, err
 }
 
 // ResumeIgnoringStart is like Resume, but does not wait for a start command. It lets you repair one that fails.
 func (s *Sandbox) ResumeIgnoringStart(ctx context.Context, deadlineIn time.Duration) (*Task, error) {
+	t, err := resumeAndWait(ctx, s, deadlineIn)
+	if err == nil {
+		s.pauses.forget()
+	}
+	return t, err
+}
+
+func resumeAndWait(ctx context.Context, s *Sandbox, deadlineIn time.Duration) (*Task, error) {
 	const brief = time.Second
 	t, err := fetchOrNil[Task](ctx, s.client, call{method: http.MethodPost, path: taskPath(s.id) + "/resume", query: waiting(brief),
 		wait: brief, from: ResumeRequest{DeadlineIn: Duration(deadlineIn)}})
@@ -171,7 +206,7 @@ func (s *Sandbox) Fork(ctx context.Context, r ForkRequest) ([]*Sandbox, error) {
 	}
 	copies := make([]*Sandbox, len(forks.Tasks))
 	for i := range copies {
-		copies[i] = &Sandbox{client: s.client, id: forks.Tasks[i].ID, user: s.user, opened: true}
+		copies[i] = &Sandbox{client: s.client, id: forks.Tasks[i].ID, user: s.user, opened: true, pauses: new(pauseCalls)}
 	}
 	if forks.Refused != nil {
 		return copies, forks.Refused

@@ -21,10 +21,13 @@ type Sandbox struct {
 	client   *Client
 	id, user string
 	opened   bool // by OpenSandbox or Fork, and not found by its id
+	pauses   *pauseCalls
 }
 
 // Sandbox returns the Sandbox of a task. It makes no request.
-func (c *Client) Sandbox(id string) *Sandbox { return &Sandbox{client: c, id: id} }
+func (c *Client) Sandbox(id string) *Sandbox {
+	return &Sandbox{client: c, id: id, pauses: new(pauseCalls)}
+}
 
 // closeWithin is how long OpenSandbox tries to cancel a task that it does not return.
 const closeWithin = 5 * time.Second
@@ -40,7 +43,7 @@ func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, erro
 		return nil, err
 	}
 	c.warnings.note(t.ID, t.Warning)
-	s := &Sandbox{client: c, id: t.ID, opened: true}
+	s := &Sandbox{client: c, id: t.ID, opened: true, pauses: new(pauseCalls)}
 	if _, err := s.Commands(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWithin)
 		defer cancel()
@@ -58,10 +61,13 @@ func (s *Sandbox) ID() string { return s.id }
 
 // Close ends the sandbox and deletes its files, unless it is paused or being paused. It is therefore safe to defer.
 // If Client.Sandbox has returned s, Close also keeps a sandbox that was paused on request and then resumed, and pauses
-// it again.
+// it again. So it does if a call has woken the sandbox since Pause. After a Pause that has failed, Close does nothing.
 func (s *Sandbox) Close(ctx context.Context) error {
+	if s.pauses.unsettled.Load() { // The cluster may not have seen the request yet.
+		return nil
+	}
 	keep := KeepResumed
-	if s.opened {
+	if s.opened && !s.pauses.succeeded.Load() {
 		keep = KeepPaused
 	}
 	_, err := s.client.CleanUp(ctx, s.id, keep)

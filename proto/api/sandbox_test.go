@@ -123,3 +123,21 @@ func FuzzFollower(f *testing.F) {
 		}
 	})
 }
+
+func TestCloseKeepsWhatItsUserHasPaused(t *testing.T) {
+	for pauseAnswer, want := range map[string]string{
+		`{}`:                  "keep=resumed",
+		"409 too_many":        "/pause",
+		"409 no_object_store": "keep=paused",
+	} {
+		withSandboxScript(t, []string{pauseAnswer, `{}`}, func(t *testing.T, c *Client, s *sandboxScript) {
+			box := c.Sandbox("box")
+			box.opened = true
+			_, _ = box.As("root").Pause(t.Context())
+			err := box.Close(t.Context())
+			if last := s.requests[len(s.requests)-1]; err != nil || !strings.Contains(last, want) {
+				t.Errorf("after %s: got %v and the last request %s, want %s", pauseAnswer, err, last, want)
+			}
+		})
+	}
+}

@@ -25,6 +25,7 @@ func TestANameNeverEndsATeamMatesSandbox(t *testing.T) {
 	bob := teamMember(t, t.TempDir(), "boxes", "boxes-bob", "run")
 	const open = `ecsctl run -d --idle --name box --cpus 0.1 $IMAGE 2>log`
 	adas, bobs := ada(open), bob(open)
+	wantParts(t, ada(refusedBy+"refused ecsctl exec box true"), "ecsctl kill ID")
 	for _, command := range []string{"exec box true", "cp box:/etc/passwd .", "pause box", "logs box", "kill box"} {
 		wantParts(t, ada(refusedBy+"refused ecsctl "+command), "several unfinished", adas, bobs, "boxes-bob")
 	}

@@ -41,6 +41,10 @@ A NAME stands for the newest run of that name, and implies --retries, as --csv d
 		if err := found.checkCurrent(how.resultsCommand(b.ID, how.skip)); err != nil {
 			return err
 		}
+		if b.OwnUnfinished != "" {
+			e.SayWarning(fmt.Sprintf("these are not the results of your unfinished batch of that name; "+
+				"`ecsctl batch results %s` waits for that one", b.OwnUnfinished))
+		}
 		s := newSession(e, client, how)
 		if how.retries {
 			if last := found.last(); last.RetryOf != "" && !last.Finished() {

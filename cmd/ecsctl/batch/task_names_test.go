@@ -75,3 +75,24 @@ func TestATaskNameStandsForATeamMatesTaskOnlyIfYouHaveNone(t *testing.T) {
 		mentions(t, stderr, "both you and another key", "ada", "bob")
 	}
 }
+
+func TestRemovingATrialByNameKeepsTheResultOfTheSchedule(t *testing.T) {
+	w := newTeam(t)
+	w.Do(http.MethodPost, "/v2/tasks?wait=10s", `{"image":"i","command":["bob"],"labels":{"name":"report"}}`,
+		"Authorization", "Basic Ym9iOnM=")
+	w.runReport(0, "night", "")
+	_, stderr := w.ecsctl(1, "", "tasks rm --api-key bob report")
+	mentions(t, stderr, "both you and another key")
+	w.prints("trial\n", "trial", "batch run --label name=report i")
+	_, stderr = w.ecsctl(1, "", "tasks rm report")
+	mentions(t, stderr, "stands for the newest run of its schedule")
+	w.prints("night\n", "", "tasks logs report")
+}
+
+func TestTheResultsOfANameMentionYourUnfinishedTrial(t *testing.T) {
+	w := newTeam(t)
+	w.runReport(0, "night", "")
+	trial, _ := w.ecsctl(0, "a\nb\nc", "batch run -d --rate 1/h --name report i")
+	mentions(t, w.prints("night\n", "", "batch results report"), "by its schedule", "results "+strings.TrimSpace(trial))
+	lacks(t, w.prints("night\n", "", "batch results --api-key bob report"), "warning")
+}

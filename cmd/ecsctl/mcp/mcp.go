@@ -92,9 +92,9 @@ func Command(e *cli.Env) *cobra.Command {
 		if ctx.Err() != nil || errors.Is(err, io.EOF) {
 			err = nil
 		}
-		kept, errClose := boxes.closeAll(ctx)
-		for _, id := range kept {
-			e.Say("%s", keptNote(id))
+		notes, errClose := boxes.closeAll(ctx)
+		for _, note := range notes {
+			e.Say("%s", note)
 		}
 		return errors.Join(err, errClose)
 	})

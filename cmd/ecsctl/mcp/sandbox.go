@@ -151,23 +151,31 @@ func (b *sandbox) prepare(ctx context.Context, need time.Duration) error {
 	return err
 }
 
-// end ends the sandbox, unless it is paused or its user has ever paused it. It reports whether the sandbox was kept.
-func (b *sandbox) end(ctx context.Context) (kept bool, _ error) {
+// end ends the sandbox, unless it is paused or its user has ever paused it. The note says why it was kept.
+func (b *sandbox) end(ctx context.Context) (note string, _ error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWithin)
 	defer cancel()
 	t, err := b.client.CleanUp(ctx, b.ID(), api.KeepResumed)
 	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
-		return false, nil
+		return "", nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("the sandbox %s continues until its deadline, because it could not be closed: %w", b.ID(), err)
+		return "", fmt.Errorf("the sandbox %s continues until its deadline, because it could not be closed: %w", b.ID(), err)
 	}
-	return !t.Finished() && t.Stopping == "", nil
+	return keptNote(t), nil
 }
 
-// keptNote says why a sandbox has not ended.
-func keptNote(id string) string {
-	return fmt.Sprintf("the sandbox %s was paused, so it keeps its files until it expires or the user runs `ecsctl kill %[1]s`", id)
+// keptNote says why a sandbox has not ended after a clean-up, or returns "" if it has.
+func keptNote(t *api.Task) string {
+	switch {
+	case t.Finished() || t.Stopping != "":
+		return ""
+	case t.Paused != nil:
+		return fmt.Sprintf("the sandbox %s was paused, so it keeps its files until it expires "+
+			"or the user runs `ecsctl kill %[1]s`", t.ID)
+	}
+	return fmt.Sprintf("the sandbox %s was not ended, because a pause is to keep its files, but it is not paused yet; "+
+		"`ecsctl pause %[1]s` waits for the pause or says why it fails, and `ecsctl kill %[1]s` deletes the files", t.ID)
 }
 
 // extend moves the deadline so that the sandbox lives at least for the duration need and then for the idle timeout,

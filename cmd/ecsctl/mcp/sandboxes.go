@@ -178,32 +178,28 @@ func (s *sandboxes) forget(id string) {
 }
 
 // close calls sandbox.end and forgets the sandbox, even if ctx has ended.
-func (s *sandboxes) close(ctx context.Context, id string) (kept bool, _ error) {
+func (s *sandboxes) close(ctx context.Context, id string) (note string, _ error) {
 	box, err := s.find(id)
 	if err != nil {
-		return false, err
+		return "", err
 	}
-	if kept, err = box.end(ctx); err == nil {
+	if note, err = box.end(ctx); err == nil {
 		s.forget(id)
 	}
-	return kept, err
+	return note, err
 }
 
-// closeAll calls sandbox.end for all sandboxes, even if ctx has ended. It returns the ids of those that were kept.
-func (s *sandboxes) closeAll(ctx context.Context) (keptIDs []string, _ error) {
+// closeAll calls sandbox.end for all sandboxes, even if ctx has ended. It returns a note for each kept one.
+func (s *sandboxes) closeAll(ctx context.Context) (notes []string, _ error) {
 	s.mu.Lock()
 	all := slices.Collect(maps.Values(s.byID))
 	s.mu.Unlock()
-	kept, failures := make([]bool, len(all)), make([]error, len(all))
+	notes = make([]string, len(all))
+	failures := make([]error, len(all))
 	var closing sync.WaitGroup
 	for i, box := range all {
-		closing.Go(func() { kept[i], failures[i] = box.end(ctx) })
+		closing.Go(func() { notes[i], failures[i] = box.end(ctx) })
 	}
 	closing.Wait()
-	for i, box := range all {
-		if kept[i] {
-			keptIDs = append(keptIDs, box.ID())
-		}
-	}
-	return keptIDs, errors.Join(failures...)
+	return slices.DeleteFunc(notes, func(note string) bool { return note == "" }), errors.Join(failures...)
 }

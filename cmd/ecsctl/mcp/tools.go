@@ -187,10 +187,6 @@ type closeOutput struct {
 }
 
 func (t tools) close(ctx context.Context, in sandboxID) (closeOutput, error) {
-	out := closeOutput{sandboxID: in}
-	kept, err := t.boxes.close(ctx, in.Sandbox)
-	if kept {
-		out.Note = keptNote(in.Sandbox)
-	}
-	return out, err
+	note, err := t.boxes.close(ctx, in.Sandbox)
+	return closeOutput{sandboxID: in, Note: note}, err
 }

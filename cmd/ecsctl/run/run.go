@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/internal/cli"
+	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 )
 
@@ -140,6 +141,10 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	if o.key != "" {
 		ctx = api.WithCID(ctx, cid)
 	}
+	warnOfNamesake := func(string) {}
+	if o.detach {
+		warnOfNamesake = tasks.LookForNamesake(ctx, e.Console, client, o.request.Labels[api.NameLabel])
+	}
 	task, err := submitWithOrWithoutExec(ctx, client, o)
 	if err != nil && s.left.Load() {
 		return cli.Exit(cli.ExitCancelled, errors.New("interrupted before the service responded; the task may have been accepted"))
@@ -150,6 +155,7 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	canceller.accepted <- task.ID
 	switch {
 	case o.detach:
+		warnOfNamesake(task.ID)
 		if task.Warning != "" { // an attached command prints it when the task has ended
 			e.Console.SayWarning(task.Warning)
 		}

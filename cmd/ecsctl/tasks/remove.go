@@ -16,7 +16,7 @@ func tasksRemove(e *cli.Env) *cobra.Command {
 		Long: "Delete finished tasks with their output and files, and print their ids. This frees their stored bytes\n" +
 			"and their idempotency keys: a request that is repeated afterwards runs again. Their usage stays counted.",
 		Example: "  ecsctl tasks rm 01j8zk5m7q\n  ecsctl tasks rm --label job=nightly"}
-	find := takesGroups(e, c, ForResult, "all finished tasks", []string{api.StateFinished})
+	find := takesGroups(e, c, ToDelete, "all finished tasks", []string{api.StateFinished})
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		ids, err := find(ctx, client, args)
 		if err != nil {

@@ -122,6 +122,7 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	if byName {
 		v.OutdatedBecause = h.Schedules.WhyOutdated(h.State.Snapshot(), r.Caller.Owner, b.Name, b)
 		v.AmbiguousBecause = whyAmbiguous(h.State.Snapshot(), b, r.Caller.Key, h.Now())
+		v.OwnUnfinished = ownUnfinished(h.State.Snapshot(), b, r.Caller.Key)
 	}
 	for _, retry := range batch.RetriesOf(h.State.Snapshot(), b) {
 		v.Retries = append(v.Retries, string(retry.ID()))

@@ -73,6 +73,24 @@ func whyAmbiguous(sn *state.Snapshot, run *state.Batch, key string, now time.Tim
 	return fmt.Sprintf("the name %s may mean several batches, so give an ID instead:\n%s", run.Name, strings.Join(lines, "\n"))
 }
 
+// ownUnfinished returns api.Batch.OwnUnfinished for the newest run of a name, and for the caller's key.
+func ownUnfinished(sn *state.Snapshot, run *state.Batch, key string) (id string) {
+	isOwnRun := func(b *state.Batch) bool {
+		byHand := b.Unscheduled || b.InputOf == "" && b.RetryOf == ""
+		return byHand && b.Timing == nil && access.SameHolder(b.Template.Submitter(), key)
+	}
+	if isOwnRun(run) {
+		return ""
+	}
+	for b := range sn.BatchesNamed(run.Template.Owner, run.Name) {
+		isOpen := isOwnRun(b) && !b.Finished() && !b.Uploading()
+		if isOpen && !slices.Contains(batch.RetriesOf(sn, run), b) {
+			id = string(b.ID())
+		}
+	}
+	return id
+}
+
 // notFound returns the refusal of a route that needs a batch's ID, and was given something else.
 func (h *Resource) notFound(r *route.Request) error {
 	for b := range h.State.Snapshot().BatchesNamed(r.Caller.Owner, r.PathValue("id")) {

@@ -36,7 +36,7 @@ func TestTheOverviewNamesSchedulesThatNeedAttention(t *testing.T) {
 	w.Shows(w.SignedIn(apitest.Bob).Get("/ui/"), http.StatusOK, "Everything is all right")
 }
 
-func TestPagesShowTheWholeScheduleAndWhatHasTakenItsName(t *testing.T) {
+func TestPagesShowTheWholeScheduleAndNoTrialUnderItsName(t *testing.T) {
 	w := apitest.NewWorld(t)
 	const rest = `"task":{"image":"busybox:1","command":["job"],"workdir":"/data"}}` + "\n" + `{"args":["A7","--all"]}`
 	w.Do(http.MethodPut, "/v2/schedules/prices", `{"cron":"0 3 * * *","time_zone":"Asia/Tokyo","parallel":7,`+
@@ -44,6 +44,7 @@ func TestPagesShowTheWholeScheduleAndWhatHasTakenItsName(t *testing.T) {
 	alice := w.SignedIn(apitest.Alice)
 	w.Shows(alice.Get("/ui/schedules"), http.StatusOK, "03:00</time> Asia/Tokyo")
 	w.Shows(alice.Get("/ui/schedules/prices"), http.StatusOK, "job {sku} --all", "up to 7", "/data", "</time> in Asia/Tokyo")
-	w.Do(http.MethodPost, "/v2/batches", `{"name":"prices",`+rest)
-	w.Shows(alice.Get("/ui/batches/prices"), http.StatusOK, "job ...", "has not started this batch")
+	trial := w.Batch(w.Do(http.MethodPost, "/v2/batches", `{"name":"prices",`+rest))
+	w.Shows(alice.Get("/ui/batches/prices"), http.StatusNotFound, "has not run yet")
+	w.Shows(alice.Get("/ui/batches/"+trial.ID), http.StatusOK, "job ...")
 }

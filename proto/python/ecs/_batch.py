@@ -101,6 +101,7 @@ class Batch:
         self._name = "" if id.startswith("0") else id  # every id begins with 0, and no name does
         self._outdated_because = ""
         self._ambiguous_because = ""
+        self._own_unfinished = ""
 
     def __repr__(self) -> str:
         return f"<ecs.Batch {self.id}>"
@@ -111,6 +112,7 @@ class Batch:
         if self.id == self._name:
             self._outdated_because = record.get("outdated_because", "")
             self._ambiguous_because = record.get("ambiguous_because", "")
+            self._own_unfinished = record.get("own_unfinished", "")
             self._path, self.id = path("batches", record["id"]), record["id"]
         return record
 
@@ -133,6 +135,13 @@ class Batch:
             raise Error(self._ambiguous_because)
         return ids
 
+    def _hidden_note(self) -> str:
+        """Say that the name does not stand for the caller's own unfinished batch."""
+        return (
+            f"the name {self._name} stands for the batch {self.id}, and not for your unfinished one; "
+            f"to wait for yours, call client.batch({self._own_unfinished!r})"
+        )
+
     def _upload(self, rest: str, query: dict[str, str], media_type: str, body: IO[bytes]) -> bool:
         """Send files that the batch waits for. Return False if it has ended, in which case its results say why."""
         try:
@@ -148,14 +157,20 @@ class Batch:
         return _status(self._fetch())
 
     def wait(self, timeout: float | None = None) -> BatchStatus:
-        """Return the batch's status once every item has ended. After `timeout` seconds, raise WaitTimeout instead."""
+        """Return the batch's status once every item has ended. After `timeout` seconds, raise WaitTimeout instead.
+
+        If the batch was found by a name that hides an unfinished batch of your own, the call raises Error.
+        """
         deadline = deadline_in(timeout)
         try:
+            ids = self._run(True, deadline)
+            if self._own_unfinished:
+                raise Error(self._hidden_note())
             first, *retries = (
                 self._transport.wait(
                     Request("GET", path("batches", id), deadline=deadline), f"batch {id}", look=self._tell_of_pause
                 )
-                for id in self._run(True, deadline)
+                for id in ids
             )
             if retries:  # the last retry has run all items that had not succeeded
                 counts, last = first["counts"], retries[-1]["counts"]
@@ -185,6 +200,8 @@ class Batch:
         folders = Folders(download, replace_results, keep_results)
         merges = bool(self._name) if retries is None else retries
         self._run(current=True)
+        if self._own_unfinished:
+            warnings.warn(self._hidden_note(), stacklevel=2)
         folders.admit(lambda: run_of(self._transport, self.id))
         if self._outdates_files and not download and not unsuccessful and self.id not in self._transport.downloaded:
             warnings.warn(

@@ -40,6 +40,10 @@ class Runs(Case):
         batch.cancel()
         self.assertEqual([seen.path for seen in node.seen[-2:]], ["/v2/batches/0a/cancel", "/v2/batches/0b/cancel"])
 
+    def test_waiting_for_a_name_that_hides_your_own_batch_is_refused(self):
+        node = self.node(answer({"id": "0a", "state": "finished", "own_unfinished": "0b"}))
+        self.assertRaisesRegex(ecs.Error, "0a.*'0b'", self.client(node).batch("prices").wait)
+
     def test_waiting_for_a_name_counts_its_retries(self):
         def batch(id, items, failed, **more):
             counts = dict(items=items, waiting=0, running=0, succeeded=items - failed, failed=failed, cancelled=0)
