@@ -64,6 +64,7 @@ func New(cfg Config) *Service {
 		Limit: func() int64 { return int64(cfg.Admission.Policy().MaxDefaultPauses) }}
 	s.Pauses = &pause.Service{State: cfg.State, Change: cfg.Change, Committer: committer, Room: room, Agents: cfg.Saves, Log: cfg.Log}
 	s.Dialer = tunnel.NewDialer(cfg.State, cfg.Agents, cfg.Limits, cfg.Log)
+	s.Pauses.HasWork = s.Dialer.HasWork
 	s.Lifecycle = &Lifecycle{Config: &cfg, dialer: s.Dialer, pauses: s.Pauses}
 	s.Dialer.Resume, s.Dialer.AskStart = s.Lifecycle.Resume, templates.AskStart
 	s.Launcher = &Launcher{Config: &cfg, dialer: s.Dialer, lifecycle: s.Lifecycle}

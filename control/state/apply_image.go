@@ -243,6 +243,9 @@ func (c *change) countUses(owner, digest string, uses, askedUses int) {
 	b := *shared
 	b.uses += uses
 	b.askedUses += askedUses
+	if b.askedUses > 0 { // From now on, every backup must hold the layer.
+		b.Unasked = false
+	}
 	if b.Unused() {
 		c.removeBlob(shared)
 	} else {
@@ -263,7 +266,7 @@ func (c *change) removeBlob(b *Blob) {
 	if b.Digest == "" { // no backup needs an upload
 		c.forgotten = append(c.forgotten, task.ID(b.ID))
 	} else {
-		c.giveUp(heldFolder{id: task.ID(b.ID), added: b.added, layer: true, owner: b.Owner, bytes: b.Bytes})
+		c.giveUp(folderOfBlob(b))
 	}
 	c.countBlob(b, -1)
 }

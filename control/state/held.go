@@ -33,6 +33,15 @@ func folderOf(id task.ID, t *task.Task) heldFolder {
 	return heldFolder{id: id, added: t.Seq >> ordinalBits}
 }
 
+// folderOfBlob describes the folder of a complete blob. A layer that only pauses by default have ever had is held like
+// a result. Otherwise each backup could keep as much again as the room for those pauses allows.
+func folderOfBlob(b *Blob) heldFolder {
+	if b.Unasked && !b.isImage() {
+		return heldFolder{id: task.ID(b.ID), added: b.added}
+	}
+	return heldFolder{id: task.ID(b.ID), added: b.added, layer: true, owner: b.Owner, bytes: b.Bytes}
+}
+
 // Held reports whether a folder in the object store is a backup, or stays for one.
 func (sn *Snapshot) Held(id task.ID) bool {
 	_, held := sn.held.Get(heldFolder{id: id})

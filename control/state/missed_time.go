@@ -42,7 +42,7 @@ func (c *change) outlivesMissedDeadline(t *task.Task) bool {
 		return false
 	}
 	deadline := t.Expires()
-	if t.PausesByDefault() {
+	if t.PausesByDefault() && t.PauseError == "" { // After a failed pause, the last save gets only the retention.
 		deadline = deadline.Add(-t.PausedTimeout())
 	}
 	return t.Paused.Cause == task.PauseResumeFailed || !c.now.Before(deadline)

@@ -22,8 +22,8 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	// No call reaches a resumed sandbox before the state knows that it runs.
 	untouched := t.State == task.Assigned && t.Saved.Attempt < ended.Number
 	missed := c.missedStop(t, r, untouched)
-	// The run limit of such a sandbox is reached only if its pause has failed for the whole allowance.
-	unpaused := r.Outcome == task.TimedOut && t.PausesByDefault()
+	// Such a sandbox is stopped at a limit only if its pause has failed, which must not cost its last save too.
+	unpaused := atLimit && t.PausesByDefault()
 	outlivesLimit := inTime || unpaused || missed || t.Spec.PauseAtDeadline || t.PauseWanted || t.KeepsEarlierPause()
 	if t.StopAs == task.Cancelled || atLimit && !outlivesLimit {
 		return false

@@ -34,6 +34,8 @@ func KindOf(t *task.Task) RecordKind {
 		return Item
 	case s.RetentionAsked || s.Retention != task.DefaultRetention: // earlier log versions lack the field
 		return Promised
+	case s.PauseByDefault && t.PauseError != "": // Only the record says why the files are gone.
+		return Promised
 	case !t.ReadAt.IsZero() || s.Idle && len(s.Outputs) == 0:
 		return Spare
 	case s.Awaited:

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 
 	"ecs/internal/access"
@@ -34,6 +35,9 @@ func (b *Blob) asksFor(layer int) int {
 func (x Images) UnaskedBytes(owner string) (own, all int64) {
 	return storedBy(x.unasked, owner), x.allUnasked
 }
+
+// UnaskedByOwner iterates over the owners that have UnaskedBytes.
+func (x Images) UnaskedByOwner() iter.Seq[Stored] { return x.unasked.Scan }
 
 // countBytes adds the size of a blob to the count that it belongs to (sign 1), or subtracts it (sign -1).
 func (c *change) countBytes(b *Blob, sign int) {
@@ -111,7 +115,9 @@ func (c *change) countSave(t *task.Task, cmd NoteSaved, image *Blob) error {
 	}
 	switch {
 	case t.Saved.PausedFor() != task.PauseRequested:
-		if image.uses == usesBy(t, image) { // The sandbox has not changed since a periodic save or a move.
+		// The sandbox has not changed since a periodic save or a move. After a failed try the room may be full, so the
+		// files then stay within the quota.
+		if !image.Unused() && image.uses == usesBy(t, image) && t.PauseError == "" {
 			c.setUnasked(image, true, 0)
 		}
 	case image.Unasked: // What the owner has asked to keep must not use up the room for other sandboxes.

@@ -96,6 +96,53 @@ func TestTheDeadlineNeverDeletesAnEarlierPause(t *testing.T) {
 	}
 }
 
+func (w *world) failBoxPause() {
+	w.t.Helper()
+	w.now = w.task("box").Deadline()
+	w.must(state.NotePauseError{AttemptID: w.attemptOf("box"), Reason: "no room"})
+	w.stopBoxAfter(time.Second)
+	w.finish(w.attemptOf("box"), task.DeadlineExceeded)
+}
+
+func TestAFailedPauseByDefaultKeepsTheLastSaveOrElseTheRecord(t *testing.T) {
+	w := imageWorld(t)
+	w.runBox("box", pausingByDefault)
+	w.saveRunning("ab")
+	w.failBoxPause()
+	w.wantBox("lost")
+	w.wantBoxKeptFor(task.DefaultRetention)
+
+	w = imageWorld(t)
+	w.runBox("box", pausingByDefault, func(t *task.Task) { t.Spec.Retention = task.DefaultRetention })
+	w.failBoxPause()
+	if box := w.task("box"); box.State != task.Finished || state.KindOf(box) != state.Promised {
+		t.Errorf("got %+v, want a promised record", box)
+	}
+}
+
+func TestOlderBackupsHoldOnlyLayersThatWereAskedFor(t *testing.T) {
+	for _, named := range []bool{false, true} {
+		w := imageWorld(t)
+		w.runBox("box", pausingByDefault)
+		w.pauseBoxByDefault("a")
+		images := w.sn().Images()
+		layer := task.ID(images.Layers(images.Blob("boxer", "of-a"))[0].ID)
+		if named {
+			w.must(state.NameImage{ImageName: state.ImageName{Owner: "boxer", Name: app, Digest: "of-a"}})
+		}
+		w.backUp("older", state.BackupInStore)
+		w.must(state.RemoveImage{Owner: "boxer", Name: app})
+		w.must(state.Stop{Task: "box", Outcome: task.Cancelled})
+		if !w.sn().Held(layer) {
+			t.Error("the newest backup does not hold the layer")
+		}
+		w.backUp("newer", state.BackupInStore)
+		if held := w.sn().Held(layer); held != named {
+			t.Errorf("named: %v, but held: %v", named, held)
+		}
+	}
+}
+
 // addDefaultPauses saves, pauses and resumes some sandboxes at random. Their images share layers.
 func addDefaultPauses(w *world, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))

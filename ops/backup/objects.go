@@ -19,11 +19,17 @@ func (c *Contents) NeedsStore() bool { return objects.Needed(c.State) }
 type Layers struct {
 	Images, Paused int      // how many images and paused sandboxes the backup has
 	Broken         []string // describes each image, sandbox, task and batch that lacks a layer
+	Unasked        bool     // a layer is missing that only pauses by default have had
 }
 
 // DescribeBroken names what lacks a layer, one on each line.
 func (l Layers) DescribeBroken() string {
-	return "layers of these are missing or damaged in the object store:\n  " + strings.Join(l.Broken, "\n  ")
+	text := "layers of these are missing or damaged in the object store:\n  " + strings.Join(l.Broken, "\n  ")
+	if l.Unasked {
+		text += "\nIf a sandbox that was paused by default has ended since, its files are gone, " +
+			"because only the newest backup in the store keeps those"
+	}
+	return text
 }
 
 // CheckLayers finds what is not whole in a store. With read it verifies the checksums of all layers. Otherwise it only looks them up.
@@ -42,6 +48,7 @@ func (c *Contents) CheckLayers(ctx context.Context, store objectstore.Store, rea
 		broken := false
 		for _, b := range append(images.Layers(image), image) {
 			broken = broken || lost[b.ID]
+			found.Unasked = found.Unasked || lost[b.ID] && b.Unasked
 			delete(unnamed, b.ID)
 		}
 		if broken {

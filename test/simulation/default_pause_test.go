@@ -158,27 +158,61 @@ func TestALongOutageOfTheStoreCostsNoEarlierSave(t *testing.T) {
 	})
 }
 
-func TestASandboxInUseThatDoesNotFitCanBeRescued(t *testing.T) {
+func TestASandboxInUseThatDoesNotFitIsSavedWithinTheQuota(t *testing.T) {
 	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
-		owner := c.ownerWithQuota(1 << 20)
+		owner := c.ownerWithQuota(400 << 10)
 		client := c.Client.As(owner)
 		var forgotten *api.Sandbox
-		for range 6 {
+		for range 2 {
 			forgotten = client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, time.Minute)).ID)
 		}
-		box := client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, 10*time.Minute)).ID)
-		for range 24 {
-			time.Sleep(30 * time.Second)
-			c.use(box)
+		small := client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, 10*time.Minute)).ID)
+		large := client.Sandbox(c.submitAs(owner, c.withNoise(170<<10, 11*time.Minute)).ID)
+		time.Sleep(9 * time.Minute)
+		c.use(small, large)
+		time.Sleep(4 * time.Minute)
+		got, err := client.Get(c.T.Context(), small.ID())
+		if c.must(err); !got.PausedUnasked() || c.Leader().Snapshot().StoredBy(owner) < 150<<10 {
+			c.T.Fatalf("got %+v, want it paused within the quota", got)
 		}
-		got, err := client.Get(c.T.Context(), box.ID())
+		got, err = client.Get(c.T.Context(), large.ID())
 		if c.must(err); got.State != api.StateRunning || !strings.Contains(got.PauseError, "ecsctl pause") {
 			c.T.Fatalf("two minutes after its deadline: %+v", got)
 		}
-		_, err = box.Pause(c.T.Context())
+		_, err = large.Pause(c.T.Context())
 		c.must(err)
 		_, err = forgotten.Resume(c.T.Context(), 0)
 		c.must(err)
+	})
+}
+
+func TestForgottenSandboxesLeaveTheirNodesSoonDuringAnOutage(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		c.idleBox(api.TaskRequest{Timeouts: api.Timeouts{Total: oneMinute, Run: 60 * oneMinute}})
+		idle := c.savedBox(api.TaskRequest{Timeouts: api.Timeouts{Idle: oneMinute}})
+		c.store.Fail(storetest.Down)
+		time.Sleep(8 * time.Minute)
+		if got := c.get(idle.ID()); got.Paused == nil || c.Leader().Snapshot().Counts().Live > 0 {
+			c.T.Errorf("got %+v and %+v", got, c.Leader().Snapshot().Counts())
+		}
+	})
+}
+
+func TestOwnersBeyondTheirSharesLeaveRoomForOthers(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		ctx := c.T.Context()
+		_, err := c.Client.As(simulation.Admin).ChangeSettings(ctx, map[string]*string{"max_default_pauses": new("128KiB")})
+		c.must(err)
+		for i, owner := range []string{"first", "second", "third"} {
+			r := c.withNoise(150<<10, time.Duration(i+1)*time.Minute)
+			r.SaveEvery = new(api.Duration(10 * time.Second))
+			c.submitAs(owner, r)
+		}
+		other := task.ID(c.submitAs("other", c.withNoise(1<<10, 4*time.Minute)).ID)
+		time.Sleep(5 * time.Minute)
+		if sn := c.Leader().Snapshot(); sn.Counts().Paused != 4 {
+			c.T.Errorf("got %+v, and the other team has %+v", sn.Counts(), sn.Task(other))
+		}
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"ecs/control/state"
@@ -20,7 +21,10 @@ const (
 	// that no other pause waits behind a crowd of forgotten sandboxes.
 	allDefaultPauses = 16
 	// recentUse is the longest time since its last call for which a sandbox that cannot be saved counts as in use.
-	recentUse = time.Minute
+	recentUse = 15 * time.Minute
+	// forgottenAllowance replaces task.Spec.PauseAllowance for a sandbox that is not in use, so that it does not keep
+	// other tasks waiting during an outage. The last try begins up to a minute later.
+	forgottenAllowance = 4 * time.Minute
 )
 
 const cannotSave = "its agent cannot save files, which needs root"
@@ -57,6 +61,25 @@ func (s *Service) pauseAutomatically(ctx context.Context, t *task.Task, cause ta
 	return err
 }
 
+// pauseWithinQuota pauses a sandbox at its deadline whose files do not fit into the room for pauses by default. They
+// count towards its owner's stored bytes instead.
+func (s *Service) pauseWithinQuota(ctx context.Context, t *task.Task, unusedFor time.Duration) error {
+	sparing := *s
+	sparing.sparesQuota = true
+	_, err := sparing.pauseUnused(ctx, t, task.PauseDeadline, unusedFor)
+	return err
+}
+
+// permitQuota returns an error if pauseWithinQuota would leave an owner too little of its quota.
+func (s *Service) permitQuota(t *task.Task) error {
+	if !s.sparesQuota || spareQuota(s.State.Snapshot(), t) == nil {
+		return nil
+	}
+	return &task.Error{Code: task.CodeForbidden, Message: fmt.Sprintf(
+		"its files fit neither into the room for pauses by default (max_default_pauses) nor into three quarters of "+
+			"the quota of %s on stored bytes; `ecsctl pause` may use the whole quota", access.OwnerText(t.Owner))}
+}
+
 // permitDefault returns an error if it is known beforehand that a running sandbox cannot be paused by default.
 func (s *Service) permitDefault(t *task.Task) error {
 	if !maySave(s.State.Snapshot(), t) {
@@ -83,19 +106,34 @@ func maySave(sn *state.Snapshot, t *task.Task) bool {
 
 // isFinal reports whether a pause has failed for a reason that does not pass by itself, unlike an outage.
 func isFinal(err error) bool {
-	final := []task.Code{task.CodeForbidden, task.CodeTooMany, task.CodeTooLarge, task.CodeNoStore, task.CodeInvalidImage}
+	final := []task.Code{task.CodeForbidden, task.CodeTooMany, task.CodeTooLarge, task.CodeNoStore,
+		task.CodeInvalidImage, task.CodeCannotCommit}
 	refused, ok := errors.AsType[*task.Error](err)
 	return ok && slices.Contains(final, refused.Code)
 }
 
-// mayBeRescued reports whether somebody uses a sandbox, and can thus read the warning about its failed pause and pause
-// it on request. Any other sandbox would only keep its node from other tasks.
-func (s *Service) mayBeRescued(ctx context.Context, t *task.Task) bool {
+// usage tells whether anybody needs a sandbox that pauses by default. Each function asks the agent only once. A
+// try to pause counts as use itself, so seemsForgotten must be called before the first try.
+type usage struct{ seemsForgotten, hasWork func() bool }
+
+func (s *Service) useOf(ctx context.Context, t *task.Task) usage {
+	return usage{
+		seemsForgotten: sync.OnceValue(func() bool { return s.seemsForgotten(ctx, t) }),
+		hasWork:        sync.OnceValue(func() bool { return maySave(s.State.Snapshot(), t) && s.HasWork(ctx, t) }),
+	}
+}
+
+// seemsForgotten reports whether a sandbox would only keep its node from other tasks if its pause fails. That is not so
+// if somebody has asked for a pause of it, or may have called it recently.
+func (s *Service) seemsForgotten(ctx context.Context, t *task.Task) bool {
 	if !maySave(s.State.Snapshot(), t) {
+		return true
+	}
+	if t.PauseWanted || t.Saved.PausedFor() == task.PauseRequested {
 		return false
 	}
 	unused, err := s.Agents.Unused(ctx, t)
-	return err == nil && unused < min(recentUse, t.Spec.Timeouts.Total/10)
+	return err == nil && unused >= min(recentUse, t.Spec.Timeouts.Total/4)
 }
 
 // StartWarning tells the submitter of a sandbox that the default is unlikely to keep its files, and is otherwise "".

@@ -40,9 +40,8 @@ func (s *Service) Deadlines(ctx context.Context) error {
 				working.Go(func() {
 					defer begun.Delete(t.ID)
 					pauses := wait.Backoff{First: time.Second, Longest: time.Minute}
-					// A try counts as use itself, so this is asked only before the first one.
-					inUse := sync.OnceValue(func() bool { return s.mayBeRescued(ctx, t) })
-					for s.tryOverdue(ctx, turns.of(t), t.Owner, t.ID, inUse) != nil && pauses.Wait(ctx) == nil {
+					use := s.useOf(ctx, t)
+					for s.tryOverdue(ctx, turns.of(t), t.Owner, t.ID, use) != nil && pauses.Wait(ctx) == nil {
 						continue
 					}
 				})
@@ -54,42 +53,62 @@ func (s *Service) Deadlines(ctx context.Context) error {
 	}
 }
 
-// tryOverdue waits for a slot in the pool, and pauses a sandbox if it is still past its deadline. If pausing keeps failing after the grace
-// period (Spec.PauseAllowance), tryOverdue stops the sandbox. It does so at once if a pause by default cannot succeed, and
-// the sandbox is not in use.
-func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID, inUse func() bool) error {
+// tryOverdue waits for a slot in the pool, and pauses a sandbox if it is still past its deadline. If pausing keeps
+// failing after the grace period (Spec.PauseAllowance), tryOverdue stops the sandbox. A forgotten sandbox gets a shorter
+// period, and none if its pause cannot succeed.
+func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID, use usage) error {
 	if postponed, err := s.postpone(ctx, id); postponed {
 		return err
 	}
-	if err := turns.Await(ctx, owner, 1); err != nil {
+	var t *task.Task
+	var useLasts time.Duration
+	inTurn := func(pause func() error) error {
+		t = nil
+		if err := turns.Await(ctx, owner, 1); err != nil {
+			return err
+		}
+		defer turns.Release(owner, 1)
+		if t, useLasts = s.overdue(id); t == nil {
+			return nil
+		}
+		return pause()
+	}
+	var forgotten bool
+	err := inTurn(func() error {
+		forgotten = t.PausesByDefault() && use.seemsForgotten()
+		return s.pauseAutomatically(ctx, t, task.PauseDeadline, useLasts)
+	})
+	if t == nil || err == nil {
 		return err
 	}
-	defer turns.Release(owner, 1)
-	t, useLasts := s.overdue(id)
-	if t == nil {
-		return nil
+	forgotten = forgotten && !use.hasWork()
+	if t.PausesByDefault() && !forgotten && errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
+		err = inTurn(func() error { return s.pauseWithinQuota(ctx, t, useLasts) })
 	}
-	forgotten := t.PausesByDefault() && !inUse()
-	err := s.pauseAutomatically(ctx, t, task.PauseDeadline, useLasts)
+	if t == nil || err == nil {
+		return err
+	}
 	if useLasts > 0 && errors.Is(err, &task.Error{Code: task.CodeStale}) { // a call has come, so the next try moves the deadline
 		return err
 	}
 	if forgotten && isFinal(err) {
-		return s.giveUp(ctx, t, "it has reached its deadline, and could not be paused: "+Reason(err), err)
+		return s.giveUp(ctx, t, "it has reached its deadline, and could not be paused: "+Reason(err))
+	}
+	allowance := t.Spec.PauseAllowance()
+	if forgotten {
+		allowance = forgottenAllowance
 	}
 	// An earlier try must have failed too, because the cluster may have had no leader during the whole grace period.
-	if allowance := t.Spec.PauseAllowance(); err != nil && t.PauseError != "" && t.Overdue(time.Now().Add(-allowance)) {
+	if t.PauseError != "" && t.Overdue(time.Now().Add(-allowance)) {
 		reason := fmt.Sprintf("it could not be paused within %v after its deadline: %s", allowance, Reason(err))
-		return s.giveUp(ctx, t, reason, err)
+		return s.giveUp(ctx, t, reason)
 	}
 	return err
 }
 
-// giveUp stops an overdue sandbox that cannot be paused. It keeps the files of an earlier pause. If an outage
-// is to blame, any other save is kept too: the first Stop only arranges that, and that of the next try takes effect.
-func (s *Service) giveUp(ctx context.Context, t *task.Task, reason string, failure error) error {
+// giveUp stops an overdue sandbox that cannot be paused. If it has a save, it stays paused with those files.
+func (s *Service) giveUp(ctx context.Context, t *task.Task, reason string) error {
 	stop := state.Stop{Task: t.ID, Outcome: task.DeadlineExceeded, Reason: reason}
-	stop.Missed = !isFinal(failure) && t.KeepsDeadline()
 	return s.Change(ctx, stop, "end a sandbox that cannot be paused")
 }
 

@@ -80,8 +80,8 @@ func (i IdleTimeouts) expire(ctx context.Context, turns turns, t *task.Task, fai
 	if t.PausesAtDeadline() {
 		err := i.pause(ctx, turns, t)
 		used := errors.Is(err, &task.Error{Code: task.CodeStale})
-		tooLong := err != nil && !used && failing >= t.Spec.PauseAllowance()
-		hopeless := isFinal(err) || tooLong && !t.KeepsDeadline() // An outage must not cost a periodic save.
+		tooLong := err != nil && !used && failing >= forgottenAllowance
+		hopeless := isFinal(err) || tooLong
 		if !t.PausesByDefault() || !hopeless {
 			return err
 		}

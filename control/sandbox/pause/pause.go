@@ -53,7 +53,11 @@ type Service struct {
 	Committer *images.Committer
 	Room      *images.UnaskedRoom // for the files of pauses by default
 	Agents    Agents
-	Log       *slog.Logger
+	// HasWork reports whether a running sandbox may have processes of its user.
+	HasWork func(context.Context, *task.Task) bool
+	Log     *slog.Logger
+
+	sparesQuota bool // see pauseWithinQuota
 }
 
 // Pause saves the files of an idle task and ends its live attempt. It returns the task once this node sees both done, even if by a
@@ -102,12 +106,18 @@ func (s *Service) suspend(ctx context.Context, t *task.Task, cause task.PauseCau
 	var frozen relay.Suspension
 	return s.save(ctx, t, saveSteps{
 		fetch: func(ctx context.Context, since images.Since) (_ images.Changes, err error) {
+			if err := s.permitQuota(t); err != nil {
+				return nil, err
+			}
 			frozen, err = s.Agents.Suspend(ctx, t, since, unusedFor)
 			return frozen, err
 		},
 		keep: func(f files) error {
 			if cause == task.PauseRequested && s.resumedSince(t) {
 				return errResumed
+			}
+			if err := s.permitQuota(t); err != nil { // The size of a save is known only now.
+				return err
 			}
 			f.note.Cause = cause
 			f.note.Busy = frozen.Busy()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"ecs/control/state"
@@ -66,11 +67,25 @@ func (r *UnaskedRoom) measure(owner string, ownUploads, allUploads int64) (left,
 	own, all := sn.Images().UnaskedBytes(owner)
 	size := r.size(all)
 	own += ownUploads
-	left, most = shares.Room(size, all+allUploads, own), shares.Room(size, 0, 0)
+	left, most = shares.Room(size, withinShares(size, all, sn.Images())+allUploads, own), shares.Room(size, 0, 0)
 	if quota := sn.CeilingsOf(owner); quota != nil && quota.Stored > 0 {
 		left, most = min(left, quota.Stored-own), min(most, quota.Stored)
 	}
 	return left, most
+}
+
+// withinShares returns how much of a room counts as taken, if its owners have all bytes together. Layers also enter the
+// room without an upload, when the last periodic save or name that has them goes. So each owner counts with at most half
+// of what the larger ones leave, which is all that uploads could have given it. No few owners can thus take everything.
+func withinShares(size, all int64, images state.Images) (taken int64) {
+	if all <= shares.Room(size, 0, 0) {
+		return all
+	}
+	largestFirst := func(a, b state.Stored) int { return cmp.Compare(b.Bytes, a.Bytes) }
+	for _, owner := range slices.SortedFunc(images.UnaskedByOwner(), largestFirst) {
+		taken += min(owner.Bytes, shares.Room(size, taken, 0))
+	}
+	return taken
 }
 
 // size returns the size of the room, of which used bytes are taken. In a directory, it is at most a third of the space
@@ -84,7 +99,8 @@ func (r *UnaskedRoom) size(used int64) int64 {
 	case space.LowOnInodes():
 		return 0
 	case space.Bytes > 0:
-		return min(size, (int64(space.FreeBytes)+used)/3)
+		free := int64(space.FreeBytes)
+		return min(size, (free+min(used, free/2))/3) // What exceeds the room counts as other data.
 	}
 	return size
 }
