@@ -117,6 +117,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 // an object store.
 func (r *Runner) setRetention(mayRetry bool) {
 	spec := &r.assigned.Spec
+	if spec.Awaited && !spec.RetentionAsked {
+		r.output.entry.KeepAsAwaited()
+	}
 	if !mayRetry {
 		r.output.entry.KeepFor(spec.Retention)
 		return

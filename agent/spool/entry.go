@@ -80,6 +80,7 @@ type record struct {
 	// evictsEarly means that the record has files only because it is earlier. Its owner loses such records before all
 	// others, because many failures must not displace the only copy of a result.
 	evictsEarly bool
+	awaited     bool // see Entry.KeepAsAwaited
 	// undescribed means that its meta file is damaged, so that none of its streams can be read.
 	undescribed bool
 
@@ -87,6 +88,7 @@ type record struct {
 	owner        string
 	place        *list.Element // once finished: in its owner's list, or in spool.mu.inMemory
 	inMemory     bool
+	copied       bool      // see Entry.EvictFirst
 	disk, memory int64     // its part of the spool's usage
 	at           time.Time // when it finished
 
@@ -160,7 +162,7 @@ func (r *record) hasOutput() bool {
 
 func (r *record) persist() error {
 	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch, Owner: r.owner,
-		Keep: int64(r.keep / time.Second), EvictsEarly: r.evictsEarly}
+		Keep: int64(r.keep / time.Second), EvictsEarly: r.evictsEarly, Awaited: r.awaited}
 	for i, into := range []*metaStream{&m.Stdout, &m.Stderr} {
 		s := r.streams[i]
 		if err := s.spill(); err != nil {

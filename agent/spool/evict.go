@@ -34,9 +34,17 @@ func (e *Entry) EvictFirst() {
 	defer r.spool.mu.Unlock()
 	r.keep = min(r.keep, reportedWithin)
 	if r.place != nil && !r.inMemory {
-		r.spool.mu.files.change(r.owner, func(o *share) { o.finished.MoveToFront(r.place) })
+		r.spool.mu.files.change(r.owner, func(o *share) {
+			o.listOf(r).Remove(r.place)
+			r.copied = true
+			r.place = o.listOf(r).PushFront(r)
+		})
 	}
 }
+
+// KeepAsAwaited says that a caller waits for the output and has not asked for a retention. Once the caller has had the
+// time to read it, its owner loses it before the output of other tasks. Call it before Finish.
+func (e *Entry) KeepAsAwaited() { e.record.awaited = true }
 
 // leavesRoomLocked reports whether n more bytes for a live record leave enough for other owners, who cannot
 // evict them. Live records may fill the first half of the spool freely, and owners share the second half.
@@ -50,15 +58,15 @@ func (s *Spool) leavesRoomLocked(r *record, n int64) bool {
 	return shares.Allows(s.limit, f.live, min(own.live, f.live-s.limit/2), n)
 }
 
-// nextVictimLocked returns the record to evict next: the oldest finished one of the owner that
+// nextVictimLocked returns the record to evict next: a finished one of the owner that
 // uses the most of a limit that is exceeded. It returns nil if the limits hold, or if only live
 // records are left.
 func (s *Spool) nextVictimLocked() *record {
 	switch f := &s.mu.files; {
 	case f.bytes > s.limit && f.count > 0:
-		return f.byBytes.owners[0].oldest()
+		return f.byBytes.owners[0].nextVictim()
 	case f.count > s.entries:
-		return f.byCount.owners[0].oldest()
+		return f.byCount.owners[0].nextVictim()
 	}
 	return nil
 }

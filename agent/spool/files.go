@@ -153,7 +153,7 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 	}
 	tok := task.AttemptID{Task: task.ID(m.Task), Attempt: m.Attempt, Epoch: m.Epoch}
 	r := newRecord(s, tok, name, 0)
-	r.owner, r.evictsEarly = m.Owner, m.EvictsEarly
+	r.owner, r.evictsEarly, r.awaited = m.Owner, m.EvictsEarly, m.Awaited
 	r.foundOnDisk()
 	if m.Keep > 0 {
 		r.keep = time.Duration(m.Keep) * time.Second

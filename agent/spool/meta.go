@@ -21,6 +21,7 @@ type meta struct {
 	Keep    int64      `json:"keep_s,omitzero"` // seconds after the end; 0, from early versions: MaxAge
 
 	EvictsEarly bool `json:"evicts_early,omitzero"` // see record.evictsEarly; earlier versions ignore it
+	Awaited     bool `json:"awaited,omitzero"`      // see Entry.KeepAsAwaited; earlier versions ignore it
 }
 
 // metaStream describes a stream or the tar. Earlier versions write neither SHA256 nor Sums.

@@ -3,7 +3,11 @@ package spool
 import (
 	"container/heap"
 	"container/list"
+	"time"
 )
+
+// readWithin is how long after its task's end a waiting caller may need to fetch the output.
+const readWithin = 30 * time.Second
 
 // usage records how much of the spool's files each owner uses. Each change takes a time that is
 // logarithmic in the number of owners. It is guarded by Spool.mu.
@@ -18,18 +22,57 @@ type usage struct {
 
 // share is what one owner uses. Output whose owner is not known has the owner "".
 type share struct {
-	bytes    int64     // including those of live records
-	live     int64     // the bytes that cannot be evicted
-	finished list.List // its records, in the order in which it loses them
+	bytes int64 // including those of live records
+	live  int64 // the bytes that cannot be evicted
+	// These have its finished records, each in the order in which it loses them. See Entry.KeepAsAwaited.
+	awaited, others list.List
 }
 
-func (o *share) oldest() *record { return o.finished.Front().Value.(*record) }
+func (o *share) count() int { return o.awaited.Len() + o.others.Len() }
+
+func (o *share) listOf(r *record) *list.List {
+	if r.awaited && !r.goesFirst() {
+		return &o.awaited
+	}
+	return &o.others
+}
+
+// front returns the first record of a list, or nil.
+func front(l *list.List) *record {
+	if l.Len() == 0 {
+		return nil
+	}
+	return l.Front().Value.(*record)
+}
+
+// oldest returns the older of the first records of both lists.
+func (o *share) oldest() *record {
+	awaited, other := front(&o.awaited), front(&o.others)
+	if other == nil || awaited != nil && awaited.at.Before(other.at) {
+		return awaited
+	}
+	return other
+}
+
+// nextVictim returns the record that the owner loses next.
+func (o *share) nextVictim() *record {
+	switch awaited, other := front(&o.awaited), front(&o.others); {
+	case other != nil && other.goesFirst():
+		return other
+	case awaited != nil && time.Since(awaited.at) >= readWithin:
+		return awaited
+	}
+	return o.oldest()
+}
+
+// goesFirst reports whether a record is not the only copy of a task's result.
+func (r *record) goesFirst() bool { return r.evictsEarly || r.copied }
 
 func newUsage() usage {
 	return usage{
 		owners:  map[string]*share{},
 		byBytes: ranking{index: map[*share]int{}, use: func(o *share) int64 { return o.bytes }},
-		byCount: ranking{index: map[*share]int{}, use: func(o *share) int64 { return int64(o.finished.Len()) }},
+		byCount: ranking{index: map[*share]int{}, use: func(o *share) int64 { return int64(o.count()) }},
 	}
 }
 
@@ -48,7 +91,7 @@ func (f *usage) charge(r *record, n int64) {
 func (f *usage) hold(r *record) {
 	f.change(r.owner, func(o *share) {
 		o.live -= r.disk
-		r.place = insertByAge(&o.finished, r)
+		r.place = insertByAge(o.listOf(r), r)
 	})
 }
 
@@ -57,7 +100,7 @@ func (f *usage) take(r *record) {
 	f.change(r.owner, func(o *share) {
 		o.bytes -= r.disk
 		if r.place != nil {
-			o.finished.Remove(r.place)
+			o.listOf(r).Remove(r.place)
 			r.place = nil
 		} else {
 			o.live -= r.disk
@@ -65,11 +108,11 @@ func (f *usage) take(r *record) {
 	})
 }
 
-// putBack undoes take for a record that was the oldest of its owner.
+// putBack undoes take for a record that was the next victim of its owner.
 func (f *usage) putBack(r *record) {
 	f.change(r.owner, func(o *share) {
 		o.bytes += r.disk
-		r.place = o.finished.PushFront(r)
+		r.place = o.listOf(r).PushFront(r)
 	})
 }
 
@@ -80,14 +123,14 @@ func (f *usage) change(owner string, edit func(*share)) {
 		o = new(share)
 		f.owners[owner] = o
 	}
-	bytes, live, count := o.bytes, o.live, o.finished.Len()
+	bytes, live, count := o.bytes, o.live, o.count()
 	edit(o)
 	f.bytes += o.bytes - bytes
 	f.live += o.live - live
-	f.count += o.finished.Len() - count
+	f.count += o.count() - count
 	f.byBytes.update(o)
 	f.byCount.update(o)
-	if o.bytes == 0 && o.finished.Len() == 0 {
+	if o.bytes == 0 && o.count() == 0 {
 		delete(f.owners, owner)
 	}
 }
@@ -103,7 +146,7 @@ type ranking struct {
 // update moves an owner whose share has changed to its place.
 func (k *ranking) update(o *share) {
 	i, ranked := k.index[o]
-	switch evictable := o.finished.Len() > 0; {
+	switch evictable := o.count() > 0; {
 	case ranked && evictable:
 		heap.Fix(k, i)
 	case ranked:

@@ -273,3 +273,28 @@ func TestShortOutputOfFailedAttemptsSurvivesARestartAndDisplacesNoResult(t *test
 		wantTasks(t, s, "failed1", "failed2", "failed3", "only")
 	})
 }
+
+func TestAwaitedOutputGoesFirstOnceItCouldBeRead(t *testing.T) {
+	eachLimit(t, func(t *testing.T, restart func() *Spool) {
+		s := restart()
+		awaited := func(id string) {
+			e := printing(s, "team", id, 1)
+			e.KeepAsAwaited()
+			e.Finish()
+		}
+		printing(s, "team", "detached", 1).Finish()
+		for _, id := range []string{"w1", "w2", "w3"} {
+			awaited(id)
+		}
+		s = restart()
+		for _, r := range s.mu.records {
+			r.at = r.at.Add(-readWithin)
+		}
+		for _, id := range []string{"w4", "w5", "w6"} {
+			awaited(id)
+		}
+		wantTasks(t, s, "detached", "w4", "w5", "w6")
+		awaited("w7") // the other callers may still be reading
+		wantTasks(t, s, "w4", "w5", "w6", "w7")
+	})
+}

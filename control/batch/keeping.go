@@ -126,8 +126,9 @@ func (s *Service) WhyHeld(b *state.Batch) string {
 	switch held := b.Started < b.Items && b.StopAs == "" && c.holds(b); {
 	case b.Started < b.Items && b.StopAs == "" && s.overflows(sn, b):
 		return "the remaining items wait, because the cluster has no object store and no room for more output: " +
-			"delete finished batches with `ecsctl batch rm`, or ask an admin to run `ecsctl cluster set object_store=URL` " +
-			"or to raise the setting max_finished"
+			"delete finished batches with `ecsctl batch rm`. If there are none, end this one with `ecsctl batch cancel`, " +
+			"save its results with `ecsctl batch results`, delete it, and submit the remaining items as a new batch. " +
+			"Or ask an admin to run `ecsctl cluster set object_store=URL` or to raise the setting max_finished"
 	case held && c.storeFails:
 		return "the object store fails, so the remaining items wait until it can take their results"
 	case held:

@@ -29,6 +29,9 @@ func batchPoolsOf(sn *state.Snapshot, l Limits, next *state.Batch) batchPools {
 	p := batchPools{batches: pool{limit: amount{bytes: batchMemory}, held: make(map[string]amount)},
 		items: recordPool(sn, state.Item, l.MaxFinished)}
 	retried := make(map[task.ID]bool)
+	if next != nil && next.RetryOf != "" {
+		retried[next.RetryOf] = true
+	}
 	var runs []*state.Batch
 	promise := func(b *state.Batch) {
 		p.batches.add(b.Template.Owner, memoryOf(b))
@@ -101,20 +104,28 @@ func RefuseBatch(sn *state.Snapshot, b *state.Batch, l Limits) error {
 		return nil
 	}
 	p, owner, records := batchPoolsOf(sn, l, b), b.Template.Owner, comingRecords(b)
+	deletable := "finished batches"
+	if of := sn.Batch(b.RetryOf); of != nil {
+		// A batch that fills the room must not block its own retry. ItemsOverflow still bounds the memory.
+		for _, repeated := range sn.RetryChain(of) {
+			p.items.add(repeated.Template.Owner, amount{}.minus(recordsOf(repeated)))
+		}
+		deletable = "finished batches, other than the one to retry,"
+	}
 	switch {
 	case !p.batches.allows(owner, memoryOf(b)):
 		return noRoom("the cluster has no room for another batch, because %s has used its share with %d MiB of batches. "+
-			"Delete finished ones with `ecsctl batch rm`. To need less room, choose a shorter --retention",
-			access.OwnerText(owner), p.batches.held[owner].bytes>>20)
+			"Delete %s with `ecsctl batch rm`. To need less room, choose a shorter --retention",
+			access.OwnerText(owner), p.batches.held[owner].bytes>>20, deletable)
 	case l.ItemsMove || b.Items == 0:
 	case !records.within(p.items.limit):
 		return &task.Error{Code: task.CodeNoStore, Message: tooManyItems(b, records, p.items.limit)}
 	case !p.items.allows(owner, records):
 		return noRoom("the cluster has no room for the results of %d more items, because it has no object store and the batches of %s "+
-			"have %d items already. Delete finished batches with `ecsctl batch rm`, or ask an admin to run "+
+			"have %d items already. Delete %s with `ecsctl batch rm`, or ask an admin to run "+
 			"`ecsctl cluster set object_store=URL` or to raise the setting max_finished, which is %d. "+
 			"To need less room, choose a shorter --retention",
-			b.Items, access.OwnerText(owner), p.items.held[owner].count, l.MaxFinished)
+			b.Items, access.OwnerText(owner), p.items.held[owner].count, deletable, l.MaxFinished)
 	}
 	return nil
 }
@@ -159,7 +170,10 @@ func ItemsOverflow(sn *state.Snapshot, owner string, most int) bool {
 // SurplusRuns returns older runs of schedules that must go. After they have gone, a further call may find more.
 func SurplusRuns(sn *state.Snapshot, l Limits) []*state.Batch {
 	// Older runs get only half of the memory, because each new run looks at all batches.
-	const forRuns = batchMemory / 2
+	forRuns := int64(batchMemory / 2)
+	if sn.LogVersion() < state.LogVersionPromises { // the state itself displaces batches then
+		forRuns = batchMemory
+	}
 	items := recordPool(sn, state.Item, l.MaxFinished)
 	if sn.BatchMemory() <= forRuns && (l.ItemsMove || items.total().within(items.limit)) {
 		return nil

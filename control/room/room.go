@@ -11,6 +11,8 @@
 package room
 
 import (
+	"math"
+
 	"ecs/control/state"
 )
 
@@ -26,6 +28,13 @@ type amount struct{ count, bytes int64 }
 
 // limitFor returns the limit that a number of records stands for.
 func limitFor(records int) amount { return amount{int64(records), state.RecordBytes(records)} }
+
+// limitOfOlderNodes is limitFor as the releases before state.LogVersionPromises have it. It holds until an upgrade is
+// finalized, so that a new leader deletes nothing that the old one has kept.
+func limitOfOlderNodes(records int) amount {
+	each := state.RecordBytes(1)
+	return amount{int64(records), min(int64(records), math.MaxInt64/each/2) * each}
+}
 
 func amountOf(r state.Records) amount { return amount{int64(r.Count + r.Coming), r.Bytes} }
 
@@ -50,6 +59,9 @@ type pool struct {
 // recordPool returns the pool of a kind of records. most is the setting max_finished.
 func recordPool(sn *state.Snapshot, kind state.RecordKind, most int) pool {
 	p := pool{limit: recordLimit(kind, most), held: make(map[string]amount)}
+	if sn.LogVersion() < state.LogVersionPromises {
+		p.limit = limitOfOlderNodes(most)
+	}
 	for r := range sn.Records() {
 		if r.Kind == kind {
 			p.held[r.Owner] = amountOf(r)

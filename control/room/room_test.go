@@ -72,12 +72,26 @@ func TestNoOwnerWithinItsShareLosesASpareRecord(t *testing.T) {
 	}
 }
 
+func TestOnlyAPlainDetachedResultBecomesSpareByBeingRead(t *testing.T) {
+	s := newState(t)
+	plain, asked, files := aTask(0, "ann", false, 0), aTask(1, "ann", false, 0), aTask(2, "ann", false, 0)
+	asked.Spec.RetentionAsked, files.Spec.Outputs = true, []string{"/out"}
+	for detached, want := range map[*task.Task]state.RecordKind{plain: state.Spare, asked: state.Promised, files: state.Promised} {
+		finish(s, detached)
+		if got := state.KindOf(s.Snapshot().Task(detached.ID)); got != want {
+			t.Errorf("%s: got the kind %d, want %d", detached.ID, got, want)
+		}
+	}
+}
+
 func TestUnfinishedTasksAndLargeRecordsUseUpTheRoom(t *testing.T) {
 	s := newState(t)
 	for i := range 10 {
 		s.Do(state.Submit{Task: aTask(i, "queued", false, 0)})
 	}
-	finish(s, aTask(0, "large", false, 200_000))
+	large := aTask(0, "large", false, 200_000)
+	large.Spec.RetentionAsked = true
+	finish(s, large)
 	for owner, refused := range map[string]bool{"queued": true, "large": true, "new": false} {
 		if err := RefuseTask(s.Snapshot(), aTask("x", owner, false, 0), 10); hasCode(err, task.CodeNoRoom) != refused {
 			t.Errorf("a detached task of %s: got %v", owner, err)
@@ -114,6 +128,56 @@ func TestUntilAnUpgradeIsFinalizedNoTaskIsRefused(t *testing.T) {
 	err, old := RefuseTask(s.Snapshot(), aTask("x", "ann", false, 0), 2), SurplusTasks(s.Snapshot(), 2, s.Now.Add(Grace), 9)
 	if err != nil || !slices.Equal(old, []task.ID{"ann-0"}) {
 		t.Errorf("got %v and %v, want the oldest record to go", err, old)
+	}
+}
+
+// fill adds an owner's finished tasks under the log version before the promises.
+func fill(t *testing.T, count int) *schedules.State {
+	s := schedules.New(t)
+	s.Do(state.UseLogVersion{LogVersion: state.LogVersionPromises - 1})
+	for i := range count {
+		old := aTask(i, "ann", false, 0)
+		s.Do(state.Submit{Task: old}, state.Stop{Task: old.ID, Outcome: task.Cancelled})
+	}
+	return s
+}
+
+func TestAnUpgradeDeletesNothingThatTheOldLeaderHasKept(t *testing.T) {
+	const most = 20
+	if got := limitOfOlderNodes(1_000_000); got.count != 1_000_000 || got.bytes < 10_000<<20 {
+		t.Errorf("got the limit %+v, want a million records and 10 GiB", got)
+	}
+	s := fill(t, most)
+	for _, version := range []state.UseLogVersion{{LogVersion: state.LogVersionPromises - 1}, {LogVersion: state.LogVersionPromises}} {
+		s.Do(version)
+		if old := SurplusTasks(s.Snapshot(), most, s.Now.Add(time.Hour), 9); len(old) > 0 {
+			t.Errorf("%+v: %v go", version, old)
+		}
+	}
+}
+
+func TestAServiceThatHasFilledTheClusterContinuesAfterAnUpgrade(t *testing.T) {
+	s := fill(t, leastForBursts)
+	s.Do(state.UseLogVersion{LogVersion: state.LogVersionPromises})
+	for _, awaited := range []bool{false, true} {
+		if err := RefuseTask(s.Snapshot(), aTask("x", "ann", awaited, 0), leastForBursts); err != nil {
+			t.Errorf("awaited is %t: got %v", awaited, err)
+		}
+	}
+}
+
+func TestABatchThatFillsTheRoomCanBeRetried(t *testing.T) {
+	s, l, full := newState(t), Limits{MaxFinished: 10}, aBatch(0, "ann", 10)
+	full.Parallel = full.Items
+	s.Do(state.StoreBatch{ID: full.ID(), Begin: full, Pieces: []state.Piece{{}}})
+	s.Cancel(full.ID())
+	next := aBatch(1, "ann", 3)
+	if err := RefuseBatch(s.Snapshot(), next, l); !hasCode(err, task.CodeNoRoom) {
+		t.Errorf("got %v for another batch", err)
+	}
+	next.RetryOf = full.ID()
+	if err := RefuseBatch(s.Snapshot(), next, l); err != nil {
+		t.Errorf("got %v for a retry", err)
 	}
 }
 

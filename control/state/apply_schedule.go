@@ -147,7 +147,7 @@ func (c *change) startRun(s *Schedule, r *Run, cmd SettleRun) error {
 		return nil
 	}
 	var unfinished *Batch
-	for b := range batchesNamed(c.batches.byID, s.Owner, s.Name) {
+	for b := range c.batchesNamed(s.Owner, s.Name) {
 		if !b.Finished() && !b.Unscheduled {
 			unfinished = b
 		}

@@ -13,6 +13,7 @@ import (
 type batchIndexes struct {
 	open   tree.Index[task.ID] // the unfinished batches
 	keys   tree.Index[batchKey]
+	names  tree.Index[batchName]
 	memory int64 // the sum of batchKey.memory
 }
 
@@ -30,8 +31,21 @@ func (a batchKey) less(b batchKey) bool {
 	return a.id < b.id
 }
 
+// batchName finds the batches with an owner and a name, which may be empty.
+type batchName struct {
+	owner, name string
+	id          task.ID
+}
+
+func nameOfBatch(b *Batch) batchName { return batchName{b.Template.Owner, b.Name, b.ID()} }
+
+func (a batchName) less(b batchName) bool {
+	return cmp.Or(cmp.Compare(a.owner, b.owner), cmp.Compare(a.name, b.name), cmp.Compare(a.id, b.id)) < 0
+}
+
 func newBatchIndexes() batchIndexes {
-	return batchIndexes{open: tree.NewIndex(degree, cmp.Less[task.ID]), keys: tree.NewIndex(degree, batchKey.less)}
+	return batchIndexes{open: tree.NewIndex(degree, cmp.Less[task.ID]), keys: tree.NewIndex(degree, batchKey.less),
+		names: tree.NewIndex(degree, batchName.less)}
 }
 
 func keyOfBatch(b *Batch) batchKey {
@@ -41,6 +55,7 @@ func keyOfBatch(b *Batch) batchKey {
 func (x *batchIndexes) add(b *Batch) {
 	key := keyOfBatch(b)
 	x.keys.Insert(key)
+	x.names.Insert(nameOfBatch(b))
 	x.memory += key.memory
 	if !b.Finished() {
 		x.open.Insert(b.ID())
@@ -50,6 +65,7 @@ func (x *batchIndexes) add(b *Batch) {
 func (x *batchIndexes) remove(b *Batch) {
 	if key, ok := x.keys.Current().Get(keyOfBatch(b)); ok {
 		x.keys.Remove(key)
+		x.names.Remove(nameOfBatch(b))
 		x.memory -= key.memory
 		x.open.Remove(b.ID())
 	}

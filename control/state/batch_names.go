@@ -13,16 +13,19 @@ import (
 
 // BatchesNamed iterates over an owner's runs of a name and over their retries, by ID.
 func (sn *Snapshot) BatchesNamed(owner, name string) iter.Seq[*Batch] {
-	return batchesNamed(sn.batches, owner, name)
+	return batchesNamed(sn.batches, sn.batchNames, owner, name)
 }
 
-func batchesNamed(in tree.Reader[*Batch], owner, name string) iter.Seq[*Batch] {
+func (c *change) batchesNamed(owner, name string) iter.Seq[*Batch] {
+	return batchesNamed(c.batches.byID, c.batchIndex.names.Current(), owner, name)
+}
+
+func batchesNamed(all tree.Reader[*Batch], names tree.Sorted[batchName], owner, name string) iter.Seq[*Batch] {
 	return func(yield func(*Batch) bool) {
-		for b := range in.Values(nil) {
-			if b.Name == name && b.Template.Owner == owner && !yield(b) {
-				return
-			}
-		}
+		names.Ascend(batchName{owner: owner, name: name}, func(e batchName) bool {
+			b, _ := all.Get([]byte(e.id))
+			return e.owner == owner && e.name == name && yield(b)
+		})
 	}
 }
 
@@ -42,7 +45,7 @@ func (c *change) supersede(b *Batch) {
 		b.Superseded = true
 	default:
 		isTrial := b.Unscheduled && c.schedules.current().Find(b.Template.Owner, b.Name) != nil
-		for _, earlier := range slices.Collect(batchesNamed(c.batches.byID, b.Template.Owner, b.Name)) {
+		for _, earlier := range slices.Collect(c.batchesNamed(b.Template.Owner, b.Name)) {
 			if earlier.Superseded || isTrial && !earlier.Unscheduled {
 				continue
 			}
@@ -86,7 +89,7 @@ func (sn *Snapshot) NewestRun(owner, name string) (newest *Batch) {
 func (c *change) hasLaterRun(catchUp *Batch) bool {
 	owner := catchUp.Template.Owner
 	started := make(map[task.ID]time.Time)
-	for b := range batchesNamed(c.batches.byID, owner, catchUp.Name) {
+	for b := range c.batchesNamed(owner, catchUp.Name) {
 		if b.InputOf != "" && !b.Superseded { // it may be of a removed schedule, whose records are gone
 			started[b.ID()] = cmp.Or(b.CatchUpAt, b.Template.SubmittedAt.Truncate(time.Minute))
 		}
@@ -101,7 +104,7 @@ func (c *change) hasLaterRun(catchUp *Batch) bool {
 
 // noteMissed keeps the results of a name outdated after its schedule is gone.
 func (c *change) noteMissed(s *Schedule, due time.Time) {
-	for _, b := range slices.Collect(batchesNamed(c.batches.byID, s.Owner, s.Name)) {
+	for _, b := range slices.Collect(c.batchesNamed(s.Owner, s.Name)) {
 		if !b.Superseded && due.After(b.MissedAt) {
 			c.batches.change(b.ID()).MissedAt = due
 		}
@@ -122,6 +125,9 @@ func (x Schedules) isNewestRun(in tree.Reader[*Batch], b *Batch) bool {
 	}
 	return false
 }
+
+// RetryChain returns a batch, followed by the batches that it repeats.
+func (sn *Snapshot) RetryChain(b *Batch) []*Batch { return retryChain(sn.batches, b) }
 
 // retryChain returns a batch, followed by the batches that it repeats directly or through other retries.
 func retryChain(in tree.Reader[*Batch], b *Batch) []*Batch {

@@ -166,6 +166,9 @@ func (c *change) deliverTask(t *task.Task) {
 		d.ExitCode = new(t.Result.ExitCode)
 	}
 	c.deliveries.add(d)
+	if c.logVersion >= LogVersionPromises && KindOf(t) == Promised {
+		t.Spec.RetentionAsked = true // the receiver may come for the result, also after the submitter has read it
+	}
 	t.Webhook = nil
 }
 

@@ -16,7 +16,7 @@ type RecordKind uint8
 
 // The kinds of records.
 const (
-	// Promised records stay, because their tasks were detached or their callers have chosen a retention.
+	// Promised records stay, because their callers have chosen a retention, or have detached and not read the results.
 	Promised RecordKind = iota
 	// Awaited records stay until their callers, who have announced to wait, have got the results.
 	Awaited
@@ -32,7 +32,7 @@ func KindOf(t *task.Task) RecordKind {
 	switch {
 	case t.Batch != "":
 		return Item
-	case s.RetentionAsked || s.Retention != task.DefaultRetention: // earlier log versions lack the field
+	case hasOwnRetention(s):
 		return Promised
 	case s.PauseByDefault && t.PauseError != "": // Only the record says why the files are gone.
 		return Promised
@@ -42,6 +42,19 @@ func KindOf(t *task.Task) RecordKind {
 		return Awaited
 	}
 	return Promised
+}
+
+func hasOwnRetention(s *task.Spec) bool {
+	return s.RetentionAsked || s.Retention != task.DefaultRetention // earlier log versions lack the field
+}
+
+// SpareOnceRead reports whether NoteRead makes the record of a task a spare one. A detached task does not qualify if it
+// has files, because an answer with the task does not contain them. Its webhook counts as a chosen retention when it finishes.
+func SpareOnceRead(t *task.Task) bool {
+	if kind := KindOf(t); kind != Promised {
+		return kind == Awaited
+	}
+	return !hasOwnRetention(&t.Spec) && len(t.Spec.Outputs) == 0
 }
 
 // Records are the totals of one kind of the records that the cluster keeps of one owner's finished tasks.
@@ -141,7 +154,7 @@ func (c *change) addToTotals(r Records) {
 	}
 }
 
-// NoteRead records that the callers of finished tasks have got their results. It changes only Awaited records.
+// NoteRead records that the callers of finished tasks have got their results. See SpareOnceRead.
 type NoteRead struct {
 	Tasks []task.ID
 }
@@ -151,7 +164,7 @@ func (cmd NoteRead) apply(c *change) Outcome {
 		return Outcome{Err: ErrLogVersionPending("noting that results were read")}
 	}
 	for _, id := range cmd.Tasks {
-		if t := c.task(id); t != nil && t.State == task.Finished && KindOf(t) == Awaited {
+		if t := c.task(id); t != nil && t.State == task.Finished && SpareOnceRead(t) {
 			next := *t
 			next.ReadAt = c.now
 			c.put(t, &next)

@@ -27,11 +27,11 @@ func addReadResults(w *world) {
 	w.must(state.Stop{Task: "early", Outcome: task.Cancelled})
 }
 
-func TestOnlyAnAwaitedResultBecomesSpareByBeingRead(t *testing.T) {
+func TestAFinishedResultWithoutAChosenRetentionBecomesSpareByBeingRead(t *testing.T) {
 	w := newWorld(t)
 	w.must(state.UseLogVersion{LogVersion: state.LogVersionPromises})
 	addReadResults(w)
-	want := map[state.RecordKind][2]int{state.Promised: {2, 1}, state.Awaited: {1, 0}, state.Spare: {1, 0}}
+	want := map[state.RecordKind][2]int{state.Promised: {1, 1}, state.Awaited: {1, 0}, state.Spare: {2, 0}}
 	for _, sn := range []*state.Snapshot{w.sn(), w.copy(state.Limits{}).Snapshot()} {
 		for kind, counts := range want {
 			if r := sn.RecordsOf("reader", kind); [2]int{r.Count, r.Coming} != counts {

@@ -175,7 +175,7 @@ func (c *change) recordLateRun(s *Schedule, next *Timing) {
 
 // stopUploads ends the incomplete inputs of a schedule that began before a Seq, which would otherwise undo a newer change.
 func (c *change) stopUploads(s *Schedule, before uint64) {
-	for _, b := range slices.Collect(batchesNamed(c.batches.byID, s.Owner, "")) {
+	for _, b := range slices.Collect(c.batchesNamed(s.Owner, "")) {
 		if b.Timing != nil && b.Timing.Name == s.Name && b.Template.Seq < before {
 			StopBatch{Batch: b.ID(), Outcome: task.Cancelled, Reason: "the schedule was replaced or removed"}.apply(c)
 		}
@@ -215,7 +215,7 @@ func (c *change) releaseInput(id task.ID) {
 
 // needsFilesOf reports whether a run, or a later retry of it, may read the files that the object store has for an input.
 func (c *change) needsFilesOf(input *Batch) bool {
-	for b := range batchesNamed(c.batches.byID, input.Template.Owner, input.Timing.Name) {
+	for b := range c.batchesNamed(input.Template.Owner, input.Timing.Name) {
 		if b.ItemFilesOf == input.ID() || b.SharedFilesOf == input.ID() {
 			return true
 		}

@@ -52,6 +52,7 @@ type Snapshot struct {
 	recordTotals tree.Sorted[Records]
 	openBatches  tree.Sorted[task.ID]
 	batchKeys    tree.Sorted[batchKey]
+	batchNames   tree.Sorted[batchName]
 	batchMemory  int64
 	stored       tree.Sorted[Stored]
 	usage        tree.Sorted[*Usage]
@@ -126,6 +127,7 @@ func (sn *Snapshot) publish(x *indexes) {
 	sn.recordTotals = x.recordTotals.Publish()
 	sn.openBatches = x.batchIndex.open.Publish()
 	sn.batchKeys = x.batchIndex.keys.Publish()
+	sn.batchNames = x.batchIndex.names.Publish()
 	sn.batchMemory = x.batchIndex.memory
 	sn.stored = x.stored.Publish()
 	sn.usage = x.usage.Publish()

@@ -3639,7 +3639,9 @@ components:
       description: |
         With `true`, the client announces that it will wait for the result in a further request. The task then counts
         as a waiting call, as with `wait`. It is not refused when detached tasks have used up the room for results, and
-        it may be deleted early once the client has got the result, unless it has a `retention`.
+        it may be deleted early once the client has got the result, unless it has a `retention`. Without the header, a task
+        that has no `retention`, `webhook` or `outputs` may be deleted early once the key that submitted it has got all its
+        output from a `GET` with `wait`. A request with `max_inline=0` does not count for that.
       schema: {type: string}
     cid:
       name: X-Correlation-ID

@@ -3,7 +3,9 @@ package api
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -65,10 +67,25 @@ const waitAtOnce = 50 * time.Second
 // Wait returns the task once it has finished, however long that takes; only ctx ends the
 // wait, or a service that does not answer any more. It never cancels the task. If a sandbox is paused
 // unasked, as at its deadline, Wait returns it together with an error that has CodePaused.
+//
+// Once the key that has submitted a task has got all its output in this way, the cluster may delete the task early, unless it
+// has a Retention, a Webhook or Outputs.
 func (c *Client) Wait(ctx context.Context, id string) (t *Task, err error) {
+	return c.await(ctx, id, url.Values{})
+}
+
+// WaitWithoutOutput is like Wait, but the returned task contains no output. So the result of a detached task stays for
+// its retention.
+func (c *Client) WaitWithoutOutput(ctx context.Context, id string) (*Task, error) {
+	return c.await(ctx, id, url.Values{"max_inline": {"0"}})
+}
+
+func (c *Client) await(ctx context.Context, id string, options url.Values) (t *Task, err error) {
 	for poll := (longPoll{hold: waitAtOnce}); ; {
 		err = poll.ask(ctx, func(wait, patience time.Duration) (news bool, err error) {
-			t, err = fetchOrNil[Task](ctx, c, call{method: http.MethodGet, path: taskPath(id), query: waiting(wait), wait: wait, timeout: patience})
+			query := maps.Clone(options)
+			maps.Copy(query, waiting(wait))
+			t, err = fetchOrNil[Task](ctx, c, call{method: http.MethodGet, path: taskPath(id), query: query, wait: wait, timeout: patience})
 			return err == nil && (t.Finished() || t.PausedUnasked()), err
 		})
 		switch {

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -33,6 +34,35 @@ func TestNoPromisedResultGoesEarlyAndNoModestOwnerIsRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWhichRequestsCountAsReadingAResult(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Agents: 1}, func(c *simulation.Cluster) {
+		ctx, client := c.T.Context(), c.Client.As("ann")
+		for name, call := range map[string]struct {
+			options api.SubmitOptions
+			fetch   func(context.Context, string) (*api.Task, error)
+			want    state.RecordKind
+		}{
+			"a wait in a second call":   {api.SubmitOptions{}, client.Wait, state.Spare},
+			"a wait without output":     {api.SubmitOptions{}, client.WaitWithoutOutput, state.Promised},
+			"a look at a detached task": {api.SubmitOptions{}, client.Get, state.Promised},
+			"polling after a wait":      {api.SubmitOptions{Wait: time.Millisecond}, client.Get, state.Spare},
+		} {
+			got, err := client.Submit(ctx, simulation.Script("sleep", "1s", ";", "print", "ok"), call.options)
+			if err != nil {
+				c.T.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+			if _, err := call.fetch(ctx, got.ID); err != nil {
+				c.T.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+			if kind := state.KindOf(c.Leader().Snapshot().Task(task.ID(got.ID))); kind != call.want {
+				c.T.Errorf("%s: got the kind %d, want %d", name, kind, call.want)
+			}
+		}
+	})
 }
 
 // crowdOwners appear one after the other, so that the later ones find the room used up.

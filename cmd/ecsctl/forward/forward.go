@@ -119,7 +119,7 @@ func (f *forwarder) run(ctx context.Context, address string, routes []route) err
 		return err
 	}
 	for {
-		task, err := f.client.Wait(ctx, f.task)
+		task, err := f.client.WaitWithoutOutput(ctx, f.task)
 		if err == nil {
 			return fmt.Errorf("task %s has finished with the outcome %s", f.task, task.Outcome)
 		}

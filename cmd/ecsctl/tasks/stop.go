@@ -59,7 +59,11 @@ func withStop(e *cli.Env, c *cobra.Command, wait bool, stop changeFunc) *cobra.C
 		}
 		tasks, faults := changeAll(ctx, client, ids, "stop", stop)
 		if wait {
-			faults = append(faults, awaitAll(ctx, client, tasks)...)
+			await := client.WaitWithoutOutput
+			if *json { // which has the output
+				await = client.Wait
+			}
+			faults = append(faults, awaitAll(ctx, await, tasks)...)
 		}
 		if *json {
 			return errors.Join(append(faults, cli.PrintJSON(e.Stdout, api.TaskList{Tasks: tasks}))...)
@@ -96,12 +100,12 @@ func changeAll(ctx context.Context, client *api.Client, ids []string, verb strin
 }
 
 // awaitAll replaces each task with the finished one.
-func awaitAll(ctx context.Context, client *api.Client, tasks []api.Task) (faults []error) {
+func awaitAll(ctx context.Context, await func(context.Context, string) (*api.Task, error), tasks []api.Task) (faults []error) {
 	for i := range tasks {
 		if tasks[i].Finished() {
 			continue
 		}
-		task, err := client.Wait(ctx, tasks[i].ID)
+		task, err := await(ctx, tasks[i].ID)
 		if err == nil {
 			tasks[i] = *task
 			continue
@@ -139,9 +143,9 @@ func Wait(e *cli.Env) *cobra.Command {
 			lease := sayIfPaused(ctx, e.Console, client, id)
 			outage := cli.Outage{Work: "the task", Lasts: lease, Say: e.Say}
 			endWatch := client.WatchStart(ctx, id)
-			t, err := client.Wait(ctx, id)
+			t, err := client.WaitWithoutOutput(ctx, id)
 			for err != nil && outage.Outlast(ctx, err) {
-				t, err = client.Wait(ctx, id)
+				t, err = client.WaitWithoutOutput(ctx, id)
 			}
 			endWatch()
 			if errors.Is(err, &api.Problem{Code: api.CodePaused}) {

@@ -82,11 +82,18 @@ func (s *Submitter) Submit(r *Request, work intake.Submission) (got intake.Recei
 	return got, nil
 }
 
-// Delivered notes that a request has waited for a task and got its result, so that the record may go early. Other keys do
-// not count, because the key that has submitted the task may still come back for it.
+// Delivered notes that a request has got the result of a task, so that the record of a waiting call may go early.
 func (s *Submitter) Delivered(r *Request, t *task.Task) {
+	if state.KindOf(t) == state.Awaited {
+		s.Collected(r, t)
+	}
+}
+
+// Collected notes that a request has waited for a task and got all of its output, so that the record may go early even if
+// the task was detached. Other keys do not count, because the key that has submitted the task may still come back for it.
+func (s *Submitter) Collected(r *Request, t *task.Task) {
 	isCaller := r.Caller.Key == t.Submitter() && r.Method != http.MethodHead
-	if s.ResultRead != nil && isCaller && state.KindOf(t) == state.Awaited {
+	if s.ResultRead != nil && isCaller && state.SpareOnceRead(t) {
 		s.ResultRead(t.ID)
 	}
 }

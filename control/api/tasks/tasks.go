@@ -336,11 +336,20 @@ func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *tas
 	v.Times, v.OverheadMS, v.OutputIncomplete = &times, codec.Millis(overhead), incomplete
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
-	err = codec.WriteTask(w, &v, output[0], output[1]) // an error means that the client has disconnected
-	if err == nil && opts.wait > 0 && r.Context().Err() == nil {
+	err = codec.WriteTask(w, &v, output[0], output[1])
+	switch isGet := r.Method == http.MethodGet; {
+	case err != nil || r.Context().Err() != nil: // the client has disconnected
+	case isGet && opts.wait > 0 && maxInline > 0 && isAllOutput(t.Result, output):
+		h.Submitter.Collected(r, t)
+	case isGet || opts.wait > 0:
 		h.Submitter.Delivered(r, t)
 	}
 	return nil
+}
+
+// isAllOutput reports whether output is all that the cluster keeps of stdout and stderr.
+func isAllOutput(r *task.Result, output [2][]byte) bool {
+	return int64(len(output[0])) == r.Stdout.Kept && int64(len(output[1])) == r.Stderr.Kept
 }
 
 // onlyWithItsBatch refuses the deletion of an item whose part of the batch has moved to the object store.
