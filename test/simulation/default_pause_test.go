@@ -160,26 +160,30 @@ func TestALongOutageOfTheStoreCostsNoEarlierSave(t *testing.T) {
 
 func TestASandboxInUseThatDoesNotFitIsSavedWithinTheQuota(t *testing.T) {
 	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
-		owner := c.ownerWithQuota(400 << 10)
+		owner := c.ownerWithQuota(1 << 20)
 		client := c.Client.As(owner)
 		var forgotten *api.Sandbox
-		for range 2 {
+		for range 6 {
 			forgotten = client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, time.Minute)).ID)
 		}
-		small := client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, 10*time.Minute)).ID)
-		large := client.Sandbox(c.submitAs(owner, c.withNoise(170<<10, 11*time.Minute)).ID)
+		var used []*api.Sandbox
+		for i := range 5 { // All but the last fit into three quarters of the quota.
+			total := 10*time.Minute + time.Duration(i)*10*time.Second
+			used = append(used, client.Sandbox(c.submitAs(owner, c.withNoise(170<<10, total)).ID))
+		}
+		first, last := used[0], used[4]
 		time.Sleep(9 * time.Minute)
-		c.use(small, large)
+		c.use(used...)
 		time.Sleep(4 * time.Minute)
-		got, err := client.Get(c.T.Context(), small.ID())
+		got, err := client.Get(c.T.Context(), first.ID())
 		if c.must(err); !got.PausedUnasked() || c.Leader().Snapshot().StoredBy(owner) < 150<<10 {
 			c.T.Fatalf("got %+v, want it paused within the quota", got)
 		}
-		got, err = client.Get(c.T.Context(), large.ID())
+		got, err = client.Get(c.T.Context(), last.ID())
 		if c.must(err); got.State != api.StateRunning || !strings.Contains(got.PauseError, "ecsctl pause") {
 			c.T.Fatalf("two minutes after its deadline: %+v", got)
 		}
-		_, err = large.Pause(c.T.Context())
+		_, err = last.Pause(c.T.Context())
 		c.must(err)
 		_, err = forgotten.Resume(c.T.Context(), 0)
 		c.must(err)
@@ -201,16 +205,18 @@ func TestForgottenSandboxesLeaveTheirNodesSoonDuringAnOutage(t *testing.T) {
 func TestOwnersBeyondTheirSharesLeaveRoomForOthers(t *testing.T) {
 	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
 		ctx := c.T.Context()
-		_, err := c.Client.As(simulation.Admin).ChangeSettings(ctx, map[string]*string{"max_default_pauses": new("128KiB")})
+		_, err := c.Client.As(simulation.Admin).ChangeSettings(ctx, map[string]*string{"max_default_pauses": new("1MiB")})
 		c.must(err)
 		for i, owner := range []string{"first", "second", "third"} {
-			r := c.withNoise(150<<10, time.Duration(i+1)*time.Minute)
-			r.SaveEvery = new(api.Duration(10 * time.Second))
-			c.submitAs(owner, r)
+			for range 7 {
+				r := c.withNoise(170<<10, time.Duration(i+1)*time.Minute)
+				r.SaveEvery = new(api.Duration(10 * time.Second))
+				c.submitAs(owner, r)
+			}
 		}
 		other := task.ID(c.submitAs("other", c.withNoise(1<<10, 4*time.Minute)).ID)
 		time.Sleep(5 * time.Minute)
-		if sn := c.Leader().Snapshot(); sn.Counts().Paused != 4 {
+		if sn := c.Leader().Snapshot(); sn.Counts().Paused != 3*7+1 {
 			c.T.Errorf("got %+v, and the other team has %+v", sn.Counts(), sn.Task(other))
 		}
 	})
