@@ -50,6 +50,7 @@ package version
 //	   an item whose turn is not near gives its node back, and the leader releases held items at their batch's rate;
 //	   an update of a batch recalls the items that are being prepared, and lost items wait for their turns;
 //	   results that were read are noted, and a new batch displaces no other;
+//	   the work of a key whose record is dropped stays revoked; only the newest backup holds pauses by default;
 //	   a stopped batch can end its waiting items; a prewarm request names its key; E2B's tokens end with a login;
 //	   the runs of a schedule have its time zone; other batches of its name are not among its runs;
 //	   another key's schedule is replaced only on request; a client's clean-up keeps a paused sandbox;
