@@ -10,7 +10,7 @@ import (
 
 // placePacedItems returns the attempts of the two items of a batch with a rate, which halts after one failure.
 func placePacedItems(w *world) (batch task.ID, first, second task.AttemptID) {
-	b := aBatch(83, 2, owned("pacer"), func(t *task.Task) { t.Spec.Delivery = task.AtMostOnce })
+	b := aBatch(85, 2, owned("pacer"), func(t *task.Task) { t.Spec.Delivery = task.AtMostOnce })
 	b.Begin.Rate, b.Begin.Halt = 0.5, state.Halt{Failures: 1}
 	w.register("paced")
 	w.all(b, state.StartItems{Batch: b.ID, Items: make([]state.StartedItem, 2)})
