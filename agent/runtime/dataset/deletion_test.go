@@ -112,12 +112,18 @@ func TestNoContainerGetsAHalfDeletedDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old.remove(9)
+	// The clock is real here. Setting the directory's time in a second step would look like a change that is no deletion.
+	check := func(err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	check(os.Remove(old.at(9)))
 	repeat(t, 9, 50*time.Millisecond, func(i int) {
 		if i == 8 {
-			old.changed(os.Rename(link+".new", link))
+			check(os.Rename(link+".new", link))
 		}
-		old.remove(i)
+		check(os.Remove(old.at(i)))
 	})
 	var checking sync.WaitGroup
 	defer checking.Wait()
