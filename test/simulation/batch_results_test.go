@@ -209,19 +209,20 @@ func TestWithoutAStoreARetryBringsBackWhatIsGone(t *testing.T) {
 		if b.rested(); b.retried().rested().Counts.Items != 2 {
 			t.Error("the retry does not have the two items whose output the agent has deleted")
 		}
-		for _, n := range []int{10, 14} {
-			got, err := b.client.SubmitBatch(c.T.Context(), r, itemsWith(1, n), "")
-			if err != nil || strings.Contains(got.Warning, "object_store") != (n > 10) {
-				c.T.Fatalf("%d items: got %+v, %v", n, got, err)
-			}
-			b.id = got.ID
-			b.rested()
+		_, err := b.client.SubmitBatch(c.T.Context(), r, itemsWith(1, 14), "")
+		if !errors.Is(err, &api.Problem{Code: api.CodeNoStore}) {
+			t.Errorf("a batch whose records cannot all be kept: got %v", err)
 		}
-		if gone, again := b.shown().ResultsGone, b.retried().results(); gone != 4 || len(again) != 4 || again[3].Stdout.Bytes != 4 {
-			t.Errorf("%d results are gone, and the retry has %d", gone, len(again))
-		}
+	})
+}
+
+func TestARetryDoesNotRepeatLostItemsThatMayRunAtMostOnce(t *testing.T) {
+	o := fewRecords
+	o.SpoolSize = 1 << 20
+	simulation.Bubble(t, o, func(c *simulation.Cluster) {
+		r := api.BatchRequest{Task: simulation.Script("spew"), Parallel: 1}
 		r.Task.Delivery = string(task.AtMostOnce)
-		b = startBatch(c, r, itemsWith(1, 14))
+		b := startBatch(c, r, itemsWith(300_000, 5))
 		b.rested()
 		if _, err := b.client.RetryBatch(c.T.Context(), b.id, ""); !errors.Is(err, &api.Problem{Code: api.CodeNothingToRetry}) {
 			t.Errorf("a retry of items that may run at most once: got %v", err)

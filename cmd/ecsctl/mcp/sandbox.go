@@ -174,7 +174,7 @@ func keptNote(t *api.Task) string {
 		return fmt.Sprintf("the sandbox %s was paused, so it keeps its files until it expires "+
 			"or the user runs `ecsctl kill %[1]s`", t.ID)
 	}
-	return fmt.Sprintf("the sandbox %s was not ended, because a pause is to keep its files, but it is not paused yet; "+
+	return fmt.Sprintf("the sandbox %s was not ended, because a pause keeps its files, but it is not paused yet; "+
 		"`ecsctl pause %[1]s` waits for the pause or says why it fails, and `ecsctl kill %[1]s` deletes the files", t.ID)
 }
 
