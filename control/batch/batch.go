@@ -8,7 +8,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"ecs/control/room"
+	"ecs/control/limit/room"
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
 	"ecs/internal/shares"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/room"
+	"ecs/control/limit/room"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"

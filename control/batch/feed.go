@@ -90,8 +90,12 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 			commands = append(commands, state.StopBatch{Batch: b.ID(), Outcome: task.StartFailed,
 				Reason: "the files that the batch waits for did not reach the object store within an hour: submit it again" + orRetry(b)})
 		}
-		if cmd := f.releasePaced(sn, b, now); cmd != nil {
-			commands = append(commands, cmd)
+		if state.Releasable(b) > 0 && sn.ReleasesAtRate(b) {
+			cmd, pause := f.turns.Load().of(b).release(sn, b, now)
+			f.pause = min(f.pause, pause)
+			if cmd != nil {
+				commands = append(commands, cmd)
+			}
 		}
 		if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Started == b.Items {
 			continue

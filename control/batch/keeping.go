@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"ecs/control/room"
+	"ecs/control/limit/room"
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/internal/task"

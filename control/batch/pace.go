@@ -74,31 +74,28 @@ func (f *feeder) startPaced(b *state.Batch, items *Items, n int, now time.Time) 
 	return cmd
 }
 
-// releasePaced returns the command that puts those held items back into the queue whose turns are near, or nil.
-func (f *feeder) releasePaced(sn *state.Snapshot, b *state.Batch, now time.Time) state.Command {
-	if b.Releasable() == 0 || !sn.ReleasesAtRate(b) {
-		return nil
-	}
+// release returns the command that puts those held items back into the queue whose turns are near, or nil. It also
+// returns the pause until more may follow.
+func (p *pace) release(sn *state.Snapshot, b *state.Batch, now time.Time) (state.Command, time.Duration) {
 	var held []task.ID
 	underWay := false
 	for t := range sn.OpenItems(b) {
 		underWay = underWay || t.InQueue() || t.State == task.Assigned
-		if t.Held() && len(held) < min(b.Releasable(), maxStarted) {
+		if t.Held() && len(held) < min(state.Releasable(b), maxStarted) {
 			held = append(held, t.ID)
 		}
 	}
-	p := f.turns.Load().of(b)
 	if !underWay {
 		// The limiter may have counted an item that was held before it used its turn. That turn is still free.
 		p.fed = newLimiter(b)
 	}
 	allowed, pause := p.allows(b, now)
-	if f.pause = min(f.pause, pause); allowed <= 0 {
-		return nil
+	if allowed <= 0 {
+		return nil, pause
 	}
 	held = held[:min(len(held), allowed)]
 	p.fed.AllowN(now, len(held))
-	return state.ReleaseItems{Batch: b.ID(), Items: held}
+	return state.ReleaseItems{Batch: b.ID(), Items: held}, pause
 }
 
 // startedBy returns how many items a command starts.

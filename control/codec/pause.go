@@ -88,7 +88,7 @@ func renderOnDeadline(s *task.Spec) string {
 func renderPause(v *api.Task, t *task.Task) {
 	v.Moves, v.PauseError, v.ForkOf = t.Moves, t.PauseError, string(t.ForkOf)
 	v.SaveError = t.SaveError
-	if v.Spec.PauseByDefault = t.PausesByDefault(); v.Spec.PauseByDefault {
+	if v.Spec.PauseByDefault = task.PausesByDefault(t); v.Spec.PauseByDefault {
 		v.Spec.OnDeadline = api.OnDeadlinePause
 	}
 	if t.Saved != nil {
@@ -99,7 +99,7 @@ func renderPause(v *api.Task, t *task.Task) {
 	}
 	if p := t.Paused; p != nil {
 		v.Paused = &api.Pause{Since: p.Since, Expires: t.Expires(), SavedAt: t.Saved.At, Cause: string(p.Cause), Reason: p.Reason}
-		v.Paused.Unasked = t.PausedUnasked()
+		v.Paused.Unasked = task.PausedUnasked(t)
 		v.WaitingBecause = p.Explain()
 	}
 }

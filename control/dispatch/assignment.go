@@ -161,8 +161,10 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 		if err := s.syncHosts(sn, t, attempt, tokens); err != nil {
 			return nil, err
 		}
-		if err := s.syncRecall(t, attempt); err != nil {
-			return nil, err
+		if recall := s.recalled.next(t, attempt, s.logVersion); recall != nil {
+			if err := s.stream.Send(s.message(recall)); err != nil {
+				return nil, err
+			}
 		}
 		if grace, sent := stopped[attempt]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
 			stopped[attempt] = t.StopGrace

@@ -53,14 +53,18 @@ func (s *Server) returnItem(ctx context.Context, agent *session, token *ecsv1.To
 	return ctx.Err()
 }
 
-// syncRecall tells the agent that an item is recalled. Only the agent knows whether it can still prevent the start. An
-// older one would also end a running program, so its items give their node back only when they ask for their turns.
-func (s *session) syncRecall(t *task.Task, attempt task.AttemptID) error {
-	if !state.IsRecalled(t) || s.recalled[attempt] || s.logVersion < state.LogVersionReturnedItems {
+// recalls has the attempts of whose recall an agent has been told.
+type recalls map[task.AttemptID]bool
+
+// next returns the message that tells an agent that an item is recalled, or nil if none is due. Only the agent knows
+// whether it can still prevent the start. An older one would also end a running program, so its items give their node
+// back only when they ask for their turns.
+func (r recalls) next(t *task.Task, attempt task.AttemptID, agentLogVersion uint32) *ecsv1.ControlMessage {
+	if !state.IsRecalled(t) || r[attempt] || agentLogVersion < state.LogVersionReturnedItems {
 		return nil
 	}
-	s.recalled[attempt] = true
-	return s.stream.Send(s.message(stopToReturn(wire.FromAttemptID(attempt))))
+	r[attempt] = true
+	return stopToReturn(wire.FromAttemptID(attempt))
 }
 
 func stopToReturn(token *ecsv1.Token) *ecsv1.ControlMessage {

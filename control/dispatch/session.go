@@ -41,7 +41,7 @@ type session struct {
 	images     *inventory.Report
 	sent       map[task.AttemptID]bool      // attempts that the agent has; used only by write
 	supplied   map[task.AttemptID]bool      // the attempts that wait for files; only sync uses it
-	recalled   map[task.AttemptID]bool      // the attempts whose recall was sent; only sync uses it
+	recalled   recalls                      // the attempts whose recall was sent; only sync uses it
 	hostsSent  map[task.AttemptID]sentHosts // used only by write
 	tokens     attemptTokens                // used only by write
 
@@ -73,7 +73,7 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 
 	s := &session{cfg: t.cfg, lead: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()),
 		logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
-		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(), recalled: make(map[task.AttemptID]bool),
+		out: make(chan *ecsv1.ControlMessage, 64), beats: newBeats(), recalled: make(recalls),
 		hostsSent: make(map[task.AttemptID]sentHosts), supplied: make(map[task.AttemptID]bool), sent: make(map[task.AttemptID]bool), done: make(chan struct{}),
 		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
 	s.tokens = attemptTokens{issuer: t.cfg.Issuer, byAttempt: make(map[task.AttemptID]*issued)}

@@ -13,7 +13,7 @@ import (
 	"ecs/control/batch"
 	"ecs/control/cluster/settings"
 	"ecs/control/codec"
-	"ecs/control/room"
+	"ecs/control/limit/room"
 	"ecs/control/state"
 	"ecs/control/store/objects"
 	"ecs/control/store/secrets"

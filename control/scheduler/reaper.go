@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"ecs/control/limit/room"
 	"ecs/control/place"
 	"ecs/control/place/failedstart"
-	"ecs/control/room"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"

@@ -264,7 +264,7 @@ func (cmd Stop) apply(c *change) Outcome {
 		switch kept := c.outlivesDeadline(t, cmd.Missed); {
 		case kept != nil:
 			return Outcome{Task: kept, Existed: kept == t}
-		case t.Paused != nil && (!t.KeepsDeadline() || t.PausesByDefault()):
+		case t.Paused != nil && (!t.KeepsDeadline() || task.PausesByDefault(t)):
 			cmd.Reason = expiredReason(t)
 		case !t.MovedDeadline.IsZero():
 			cmd.Reason = cmp.Or(cmd.Reason, "the deadline that the task's owner had set was reached")

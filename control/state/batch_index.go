@@ -21,7 +21,7 @@ type batchIndexes struct {
 type batchKey struct {
 	sum    [16]byte // see keyOf
 	id     task.ID
-	memory int64 // Batch.Memory when the entry was made
+	memory int64 // MemoryOf when the entry was made
 }
 
 func (a batchKey) less(b batchKey) bool {
@@ -49,7 +49,7 @@ func newBatchIndexes() batchIndexes {
 }
 
 func keyOfBatch(b *Batch) batchKey {
-	return batchKey{sum: keyOf(b.Template.Owner, b.Template.Key).sum, id: b.ID(), memory: b.Memory()}
+	return batchKey{sum: keyOf(b.Template.Owner, b.Template.Key).sum, id: b.ID(), memory: MemoryOf(b)}
 }
 
 func (x *batchIndexes) add(b *Batch) {
@@ -71,7 +71,7 @@ func (x *batchIndexes) remove(b *Batch) {
 	}
 }
 
-// BatchMemory returns about the sum of Batch.Memory for all batches.
+// BatchMemory returns about the sum of MemoryOf for all batches.
 func (sn *Snapshot) BatchMemory() int64 { return sn.batchMemory }
 
 // OpenBatches iterates over the batches that have not finished, by ID.

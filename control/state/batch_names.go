@@ -60,13 +60,13 @@ func (c *change) supersede(b *Batch) {
 // isUnscheduled returns Batch.Unscheduled for a new batch.
 func (c *change) isUnscheduled(asked *Batch) bool {
 	if of := c.batches.get(asked.RetryOf); of != nil {
-		return of.Unscheduled || of.isStartedByHand()
+		return of.Unscheduled || isStartedByHand(of)
 	}
-	return asked.isStartedByHand()
+	return isStartedByHand(asked)
 }
 
 // isStartedByHand reports whether a batch has a name, and is neither a run of a schedule nor a retry.
-func (b *Batch) isStartedByHand() bool { return b.Name != "" && b.InputOf == "" && b.RetryOf == "" }
+func isStartedByHand(b *Batch) bool { return b.Name != "" && b.InputOf == "" && b.RetryOf == "" }
 
 // NewestRun returns the first batch of the run that a name stands for, or nil. While the name has a schedule, that is
 // always one of the schedule's own runs.
@@ -78,7 +78,7 @@ func (sn *Snapshot) NewestRun(owner, name string) (newest *Batch) {
 		switch {
 		case b.InputOf != "" && (!b.Superseded || isLastStarted):
 			return b
-		case s == nil && b.isStartedByHand() && !b.Superseded:
+		case s == nil && isStartedByHand(b) && !b.Superseded:
 			newest = b
 		}
 	}

@@ -24,7 +24,7 @@ func (cmd ReleaseItems) apply(c *change) Outcome {
 	}
 	for _, id := range cmd.Items {
 		t := c.task(id)
-		if t != nil && t.Held() && t.Batch == cmd.Batch && c.batches.get(t.Batch).Releasable() > 0 {
+		if t != nil && t.Held() && t.Batch == cmd.Batch && Releasable(c.batches.get(t.Batch)) > 0 {
 			c.release(t)
 		}
 	}
@@ -32,7 +32,7 @@ func (cmd ReleaseItems) apply(c *change) Outcome {
 }
 
 // Releasable returns how many held items the batch has room for, whatever its rate is.
-func (b *Batch) Releasable() int { return max(0, min(b.Held, -excess(b))) }
+func Releasable(b *Batch) int { return max(0, min(b.Held, -excess(b))) }
 
 // ReleasesAtRate reports whether the held items of a batch wait for ReleaseItems. The state can't release those
 // itself, because only the leader knows when the next turn is.

@@ -25,11 +25,11 @@ var ErrBatchTooLarge = &task.Error{Code: task.CodeTooLarge,
 // leastBatchMemory is more than a small batch needs, so that the limit on Memory also bounds the number of batches.
 const leastBatchMemory = 16 << 10
 
-// Memory estimates the memory that the batch uses once it has finished.
-func (b *Batch) Memory() int64 { return max(leastBatchMemory, b.inputBytes()+8*int64(b.Items)) }
+// MemoryOf estimates the memory that a batch uses once it has finished.
+func MemoryOf(b *Batch) int64 { return max(leastBatchMemory, b.inputBytes()+8*int64(b.Items)) }
 
 // Bytes returns how much the batch counts towards MaxOwnBatchBytes and MaxBatchBytes.
-func (b *Batch) Bytes() int64 { return max(MinBatchBytes, b.Memory()) }
+func (b *Batch) Bytes() int64 { return max(MinBatchBytes, MemoryOf(b)) }
 
 // WithinShare reports whether an owner may hold a total of wanted under a limit that all owners share. held has what each
 // owner holds now. The answer is yes if everything would fit after cutting all larger owners down to the same amount. So

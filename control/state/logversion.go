@@ -286,8 +286,8 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	if stop := m.GetStopBatch(); stop != nil && inUse < LogVersionEndedAccess {
 		stop.Waiting = false
 	}
-	if wish := m.GetWish(); wish != nil && inUse < LogVersionEndedAccess {
-		wish.SubmittedBy = ""
+	if prewarm := m.GetWish(); prewarm != nil && inUse < LogVersionEndedAccess {
+		prewarm.SubmittedBy = ""
 	}
 	if expire := m.GetExpire(); expire != nil && inUse < LogVersionOutages {
 		expire.Outage = ""

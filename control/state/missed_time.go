@@ -42,8 +42,8 @@ func (c *change) outlivesMissedDeadline(t *task.Task) bool {
 		return false
 	}
 	deadline := t.Expires()
-	if t.PausesByDefault() && t.PauseError == "" { // After a failed pause, the last save gets only the retention.
-		deadline = deadline.Add(-t.PausedTimeout())
+	if task.PausesByDefault(t) && t.PauseError == "" { // After a failed pause, the last save gets only the retention.
+		deadline = deadline.Add(-task.PausedTimeout(t))
 	}
 	return t.Paused.Cause == task.PauseResumeFailed || !c.now.Before(deadline)
 }
@@ -78,7 +78,7 @@ func (c *change) makeUpLostTime(t *task.Task) {
 // renewPause begins the Timeouts.Paused of a paused sandbox again.
 func (c *change) renewPause(t *task.Task) *task.Task {
 	next := *t
-	if !t.KeepsEarlierPause() { // A pause by default gets only its retention again.
+	if !task.KeepsEarlierPause(t) { // A pause by default gets only its retention again.
 		keepPaused(&next)
 	}
 	c.pause(&next, t.Paused.Cause, strings.TrimSuffix(t.Paused.Reason, renewedNote)+renewedNote)

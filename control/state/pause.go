@@ -23,8 +23,8 @@ func (c *change) continueSaved(t *task.Task, r *task.Result) bool {
 	untouched := t.State == task.Assigned && t.Saved.Attempt < ended.Number
 	missed := c.missedStop(t, r, untouched)
 	// Such a sandbox is stopped at a limit only if its pause has failed, which must not cost its last save too.
-	unpaused := atLimit && t.PausesByDefault()
-	outlivesLimit := inTime || unpaused || missed || t.Spec.PauseAtDeadline || t.PauseWanted || t.KeepsEarlierPause()
+	unpaused := atLimit && task.PausesByDefault(t)
+	outlivesLimit := inTime || unpaused || missed || t.Spec.PauseAtDeadline || t.PauseWanted || task.KeepsEarlierPause(t)
 	if t.StopAs == task.Cancelled || atLimit && !outlivesLimit {
 		return false
 	}
@@ -165,10 +165,10 @@ func (c *change) outlivesDeadline(t *task.Task, missed bool) *task.Task {
 // expiredReason is the reason for the end of a sandbox that has stayed paused until it expired.
 func expiredReason(t *task.Task) string {
 	limit := "timeouts.paused"
-	if t.Spec.PauseByDefault && t.Spec.Timeouts.Paused == 0 && t.PausedTimeout() == t.Spec.Retention {
+	if t.Spec.PauseByDefault && t.Spec.Timeouts.Paused == 0 && task.PausedTimeout(t) == t.Spec.Retention {
 		limit = "retention"
 	}
-	return fmt.Sprintf("it was paused for its limit of %v (%s), so its files were deleted", t.PausedTimeout(), limit)
+	return fmt.Sprintf("it was paused for its limit of %v (%s), so its files were deleted", task.PausedTimeout(t), limit)
 }
 
 // savedMemory is the Size of those parts of a task that only SetHosts changes from its first save until its end.
@@ -200,7 +200,7 @@ func ErrPaused(t *task.Task) error {
 	advice := fmt.Sprintf("`ecsctl resume %s` starts it from its saved files", t.ID)
 	if cannotStart(t) {
 		advice = "it stays paused, and cannot resume until that is fixed"
-	} else if t.PausedUnasked() {
+	} else if task.PausedUnasked(t) {
 		advice += ", which are kept until " + t.Expires().UTC().Format(time.RFC3339)
 	}
 	return &task.Error{Code: task.CodePaused, Task: t.ID, Message: t.Paused.Reason + "; " + advice}

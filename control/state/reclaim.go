@@ -107,7 +107,7 @@ func (c *change) renewDeadline(t *task.Task, n *task.Node) {
 	if renewed := c.now.Add(min(cmp.Or(t.Spec.Timeouts.Total, task.DefaultIdleTotal), left)); renewed.After(t.Deadline()) {
 		t.MovedDeadline = renewed
 	}
-	if t.PausesByDefault() {
+	if task.PausesByDefault(t) {
 		return
 	}
 	if t.Spec.Idle && t.Deadline().Sub(c.now) < left && n.Attributes[task.AttributePause] == "true" && c.storeNotes.Prepared != "" {

@@ -8,7 +8,7 @@ import (
 	"ecs/internal/task"
 )
 
-// This file counts the files of sandboxes that were paused by default; see task.Task.PausesByDefault. Nobody has asked
+// This file counts the files of sandboxes that were paused by default; see task.PausesByDefault. Nobody has asked
 // to store them, so they must not keep their owner from storing or running anything. Their blobs therefore count apart
 // from the owner's stored bytes, until somebody asks to keep an image that has them. Package images limits that count.
 
@@ -106,7 +106,7 @@ func (c *change) askFor(owner, digest string) error {
 // countSave decides to which count the image of a new save belongs, or returns an error if there is no room for it.
 // t is the sandbox before that save.
 func (c *change) countSave(t *task.Task, cmd NoteSaved, image *Blob) error {
-	if cmd.Running || !isAutomatic(cmd.Cause) || !t.PausesByDefault() {
+	if cmd.Running || !isAutomatic(cmd.Cause) || !task.PausesByDefault(t) {
 		return c.askFor(t.Owner, image.Digest)
 	}
 	if !c.images.hasRoom(t.Owner, savedMemory(t)+unaskedReserve) {
@@ -157,7 +157,7 @@ func (c *change) confirmPause(t *task.Task) Outcome {
 
 // NeedsConfirmation reports whether PauseWaiting makes a sandbox that is paused already stay for longer.
 func NeedsConfirmation(t *task.Task) bool {
-	if t.PausedUnasked() {
+	if task.PausedUnasked(t) {
 		return isAutomatic(t.Paused.Cause) || t.Saved.Cause != task.PauseRequested
 	}
 	return t.PausedByRollback() && t.KeepsDeadline()

@@ -11,17 +11,17 @@ import (
 // PausesByDefault reports whether a sandbox whose owner has not chosen what happens at its deadline is paused then, and
 // at its idle timeout. Output files and a webhook need the end of the sandbox, so it ends if it has either. But it is
 // paused all the same if its end would delete the files of an earlier pause.
-func (t *Task) PausesByDefault() bool {
-	return t.Spec.PauseByDefault && (len(t.Spec.Outputs) == 0 && len(t.Webhook) == 0 || t.KeepsEarlierPause())
+func PausesByDefault(t *Task) bool {
+	return t.Spec.PauseByDefault && (len(t.Spec.Outputs) == 0 && len(t.Webhook) == 0 || KeepsEarlierPause(t))
 }
 
 // KeepsEarlierPause reports whether the saved files of a sandbox with Spec.PauseByDefault outlive its deadline even if
 // it cannot be saved again.
-func (t *Task) KeepsEarlierPause() bool { return t.Spec.PauseByDefault && t.Saved.PausedFor() != "" }
+func KeepsEarlierPause(t *Task) bool { return t.Spec.PauseByDefault && t.Saved.PausedFor() != "" }
 
 // PausedUnasked reports whether a sandbox with Spec.PauseByDefault is paused, although no caller has asked for that.
 // Its owner may have expected its end instead, so nothing should wait for that any longer.
-func (t *Task) PausedUnasked() bool {
+func PausedUnasked(t *Task) bool {
 	return t.Spec.PauseByDefault && t.Paused != nil && t.Paused.Cause != PauseRequested
 }
 
@@ -39,7 +39,7 @@ func (s *Saved) PausedFor() PauseCause {
 
 // PausedTimeout returns for how long a sandbox may stay paused. If it was ever paused on request, a later pause by
 // default does not shorten that time.
-func (t *Task) PausedTimeout() time.Duration {
+func PausedTimeout(t *Task) time.Duration {
 	usual := DefaultPaused
 	switch {
 	case !t.Spec.PauseByDefault:

@@ -74,7 +74,7 @@ type Saved struct {
 // KeepsDeadline reports whether a sandbox has saved files only because it was moved or saved while it ran, and its owner
 // has not asked for a pause at its deadline. If the loss of its container pauses it, it expires as if it had run until then.
 func (t *Task) KeepsDeadline() bool {
-	if t.Saved == nil || t.Spec.PauseAtDeadline || t.KeepsEarlierPause() {
+	if t.Saved == nil || t.Spec.PauseAtDeadline || KeepsEarlierPause(t) {
 		return false
 	}
 	return t.Saved.Cause == PauseMove || t.Saved.NeverPaused()
@@ -97,9 +97,9 @@ func (t *Task) SavedWhileRunning() bool {
 func (t *Task) Expires() time.Time {
 	switch {
 	case !t.KeepsDeadline():
-		return t.Paused.Since.Add(t.PausedTimeout())
-	case t.PausesByDefault():
-		return t.lastDeadline().Add(t.PausedTimeout())
+		return t.Paused.Since.Add(PausedTimeout(t))
+	case PausesByDefault(t):
+		return t.lastDeadline().Add(PausedTimeout(t))
 	}
 	return t.lastDeadline()
 }
@@ -127,7 +127,7 @@ func (t *Task) NotesResume() bool { return t.PauseWanted || t.IsResuming() && le
 
 // PausesAtDeadline reports whether the task has a container that is to be saved at its deadline.
 func (t *Task) PausesAtDeadline() bool {
-	return t.StopAs == "" && (t.Spec.PauseAtDeadline && t.Live() != nil || t.PausesByDefault() && t.State == Running)
+	return t.StopAs == "" && (t.Spec.PauseAtDeadline && t.Live() != nil || PausesByDefault(t) && t.State == Running)
 }
 
 // ResumesOnCall reports whether the task is paused, and a call into it resumes it. Before log version 9, a loss left

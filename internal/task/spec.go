@@ -103,7 +103,7 @@ type Spec struct {
 	// PauseAtDeadline pauses an idle task at its deadline instead of ending it. With AutoResume, a call into it resumes it.
 	PauseAtDeadline, AutoResume bool
 	// PauseByDefault means that the owner of a sandbox has not chosen what happens at its deadline, and that the cluster
-	// had an object store. See Task.PausesByDefault.
+	// had an object store. See PausesByDefault.
 	PauseByDefault bool
 	// SaveEvery is how often the files of a running sandbox are saved. Zero means never.
 	SaveEvery time.Duration

@@ -87,7 +87,8 @@ type PersonBlock struct {
 	BlockedAt time.Time `json:"blocked_at"`
 	BlockedBy string    `json:"blocked_by"` // a key
 	// Withheld is the work that the block has stopped. It is only in the answer of BlockPerson without Stop.
-	Withheld WithheldWork `json:"withheld,omitzero"`
+	// It is a pointer so that blocks stay comparable.
+	Withheld *WithheldWork `json:"withheld,omitzero"`
 }
 
 // BlockRequest blocks a person.

@@ -31,7 +31,9 @@ func accessBlock(e *cli.Env) *cobra.Command {
 			return fmt.Errorf("block %s: %w", args[0], err)
 		}
 		fmt.Fprintf(e.Stdout, "%s is blocked\n", cli.Cell(block.Person))
-		printWithheld(e.Stdout, block.Withheld, true)
+		if block.Withheld != nil {
+			printWithheld(e.Stdout, *block.Withheld, true)
+		}
 		sayAffected(e, before, block.Person, *stop)
 		for _, key := range made {
 			e.Say("warning: as an admin, they have created or rotated the key or rule %s, which stays valid: "+

@@ -131,7 +131,9 @@ func (h *Resource) block(w http.ResponseWriter, r *route.Request) error {
 		}
 	}
 	answer := renderBlock(&b)
-	answer.Withheld = withheld
+	if withheld.Count() > 0 {
+		answer.Withheld = &withheld
+	}
 	return route.WriteJSON(w, http.StatusOK, answer)
 }
 

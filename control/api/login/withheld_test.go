@@ -13,7 +13,7 @@ import (
 func TestRemovingAccessStopsWorkThatUsesSecrets(t *testing.T) {
 	for name, remove := range map[string]func(*world) api.WithheldWork{
 		"block": func(w *world) api.WithheldWork {
-			return succeeds[api.PersonBlock](w, "POST", "/v2/access/blocks", `{"person":"ANN@example.com"}`, boss...).Withheld
+			return *succeeds[api.PersonBlock](w, "POST", "/v2/access/blocks", `{"person":"ANN@example.com"}`, boss...).Withheld
 		},
 		"revoke": func(w *world) api.WithheldWork {
 			return succeeds[api.Key](w, "DELETE", "/v2/keys/"+w.staff.Key, "", boss...).Dependents.Withheld

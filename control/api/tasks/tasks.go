@@ -299,8 +299,8 @@ const pausedWait = time.Second
 
 // awaitEnd waits until a task has finished, or is paused unasked. Its errors are those of view.View.AwaitTask.
 func (h *Resource) awaitEnd(ctx context.Context, t *task.Task, wait time.Duration) (*task.Task, error) {
-	wanted := (*task.Task).PausedUnasked
-	if t.PausedUnasked() {
+	wanted := task.PausedUnasked
+	if task.PausedUnasked(t) {
 		wait, wanted = min(wait, pausedWait), nil
 	}
 	return h.State.AwaitTask(ctx, t, view.Wait{Until: time.Now().Add(wait)}, wanted)

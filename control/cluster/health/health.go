@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"ecs/control/codec"
+	"ecs/control/limit/room"
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/replica"
-	"ecs/control/room"
 	"ecs/control/store/objects"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"

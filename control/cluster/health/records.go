@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"ecs/control/room"
+	"ecs/control/limit/room"
 	"ecs/control/state"
 	"ecs/internal/access"
 )

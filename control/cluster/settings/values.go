@@ -15,7 +15,7 @@ import (
 	"ecs/control/cluster/upgrade"
 	"ecs/control/codec"
 	"ecs/control/limit"
-	"ecs/control/room"
+	"ecs/control/limit/room"
 	"ecs/control/store/backups"
 	"ecs/control/store/images"
 	"ecs/internal/access"

@@ -14,7 +14,7 @@ import (
 	"ecs/internal/task"
 )
 
-// This file has what is special about the pauses that nobody has asked for; see task.Task.PausesByDefault.
+// This file has what is special about the pauses that nobody has asked for; see task.PausesByDefault.
 
 const (
 	// allDefaultPauses limits the concurrent pauses by default, across all owners. They have a pool of their own, so
@@ -38,7 +38,7 @@ func newTurns() turns {
 
 // of returns the pool in which the pause of a sandbox waits.
 func (p turns) of(t *task.Task) *shares.Pool {
-	if t.PausesByDefault() {
+	if task.PausesByDefault(t) {
 		return p.byDefault
 	}
 	return p.asked
@@ -47,7 +47,7 @@ func (p turns) of(t *task.Task) *shares.Pool {
 // pauseAutomatically is pauseUnused for a sandbox that has reached its deadline or its idle timeout.
 func (s *Service) pauseAutomatically(ctx context.Context, t *task.Task, cause task.PauseCause,
 	unusedFor time.Duration) error {
-	if !t.PausesByDefault() {
+	if !task.PausesByDefault(t) {
 		_, err := s.pauseUnused(ctx, t, cause, unusedFor)
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *Service) StartWarning(t *task.Task) string {
 	switch {
 	case t.Ending() || t.Paused != nil:
 		return ""
-	case t.PausesByDefault():
+	case task.PausesByDefault(t):
 		return s.Warning(t)
 	case t.Spec.PauseByDefault:
 		return lost + "its output files or its webhook need its end; on_deadline pause (--on-deadline pause) keeps it" +
@@ -162,7 +162,7 @@ func (s *Service) StartWarning(t *task.Task) string {
 // no figures, so that clients can tell whether they have shown it before.
 func (s *Service) Warning(t *task.Task) string {
 	switch {
-	case !t.PausesByDefault() || t.Ending() || t.Paused != nil:
+	case !task.PausesByDefault(t) || t.Ending() || t.Paused != nil:
 		return ""
 	case !maySave(s.State.Snapshot(), t):
 		return fmt.Sprintf("the sandbox %s will lose its files at its deadline, because %s; "+

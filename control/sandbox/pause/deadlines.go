@@ -75,14 +75,14 @@ func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner stri
 	}
 	var forgotten bool
 	err := inTurn(func() error {
-		forgotten = t.PausesByDefault() && use.seemsForgotten()
+		forgotten = task.PausesByDefault(t) && use.seemsForgotten()
 		return s.pauseAutomatically(ctx, t, task.PauseDeadline, useLasts)
 	})
 	if t == nil || err == nil {
 		return err
 	}
 	forgotten = forgotten && !use.hasWork()
-	if t.PausesByDefault() && !forgotten && errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
+	if task.PausesByDefault(t) && !forgotten && errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
 		err = inTurn(func() error { return s.pauseWithinQuota(ctx, t, useLasts) })
 	}
 	if t == nil || err == nil {

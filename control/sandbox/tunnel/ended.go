@@ -32,7 +32,7 @@ func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
 		return &api.Problem{Code: api.CodeRestarted, Task: string(id), Detail: t.Rollback.Explain()}
 	case lastEnded(t).Outcome == task.Paused && !s.agentLeaves(t):
 		why := lastEnded(t).Reason
-		if t.PausedUnasked() { // The caller may not know that a sandbox can be resumed.
+		if task.PausedUnasked(t) { // The caller may not know that a sandbox can be resumed.
 			why = state.ErrPaused(t).Error()
 		}
 		return &api.Problem{Code: api.CodeRestarted, Task: string(id), Detail: "the processes of the sandbox have ended, and its files are kept: " + why}

@@ -168,7 +168,7 @@ func (s *Dialer) mayResume(ctx context.Context, t *task.Task) bool {
 	case task.PauseResumeFailed: // A client that retries its call at once would otherwise never see the reason.
 		return time.Since(t.Paused.Since) > s.Limits.Agent
 	case task.PauseDeadline, task.PauseIdle: // A crawler or an open browser tab must not keep a forgotten sandbox alive.
-		return !t.PausedUnasked() || ctx.Value(visitorKey{}) == nil
+		return !task.PausedUnasked(t) || ctx.Value(visitorKey{}) == nil
 	}
 	return true
 }

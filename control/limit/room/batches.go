@@ -82,7 +82,7 @@ func isFailedUploadOf(b, next *state.Batch) bool {
 	return next != nil && b.Uploading() && t.Key != "" && t.Key == next.Template.Key && t.Owner == next.Template.Owner
 }
 
-func memoryOf(b *state.Batch) amount { return amount{bytes: b.Memory()} }
+func memoryOf(b *state.Batch) amount { return amount{bytes: state.MemoryOf(b)} }
 
 func recordsOf(b *state.Batch) amount { return amount{int64(b.Records.Count), b.Records.Bytes} }
 
@@ -140,7 +140,7 @@ func tooManyItems(b *state.Batch, records, limit amount) string {
 
 // fitsBesidesAll reports whether a batch fits even if spare runs count. It looks only at the unfinished batches.
 func fitsBesidesAll(sn *state.Snapshot, b *state.Batch, l Limits) bool {
-	if sn.BatchMemory()+b.Memory() > batchMemory {
+	if sn.BatchMemory()+state.MemoryOf(b) > batchMemory {
 		return false
 	}
 	if l.ItemsMove || b.Items == 0 {
@@ -179,7 +179,7 @@ func SurplusRuns(sn *state.Snapshot, l Limits) []*state.Batch {
 		return nil
 	}
 	p := batchPoolsOf(sn, l, nil)
-	old := surplusRuns(p.spareRuns, min(p.batches.spareLimit().bytes, forRuns), (*state.Batch).Memory)
+	old := surplusRuns(p.spareRuns, min(p.batches.spareLimit().bytes, forRuns), state.MemoryOf)
 	for _, measure := range dimensions {
 		if len(old) == 0 && !l.ItemsMove {
 			old = surplusRuns(p.spareRuns, measure(p.items.spareLimit()), func(b *state.Batch) int64 { return measure(recordsOf(b)) })

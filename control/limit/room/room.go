@@ -16,7 +16,7 @@ import (
 	"ecs/control/state"
 )
 
-// batchMemory is the limit on the sum of state.Batch.Memory. It is enough for 32,768 small batches.
+// batchMemory is the limit on the sum of state.MemoryOf. It is enough for 32,768 small batches.
 const batchMemory = 512 << 20
 
 // leastForBursts is the least limit on records that come and go within seconds. With a smaller max_finished, a busy
