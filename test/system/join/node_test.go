@@ -142,6 +142,11 @@ func newCluster(t *testing.T, settings string) *node {
 		text, err := os.ReadFile(n.in("data/first-admin-key"))
 		return err == nil && bytes.HasSuffix(text, []byte("\n"))
 	})
+	// The node writes the file before the key is in its log.
+	within(t, 30*time.Second, "the first admin key works", func() bool {
+		_, code := n.asAdmin("keys", "ls")
+		return code == 0
+	})
 	return n
 }
 
