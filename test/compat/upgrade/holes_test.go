@@ -64,15 +64,14 @@ func TestSparseFilesReachOnlyAgentsThatCanUnpackThem(t *testing.T) {
 	want := sh("truncate -s 30M /tmp/old.sparse; " + list)
 	_, err = box.Pause(ctx)
 	must(t, "pause the sandbox", err)
+	// The control node comes first, because it refuses an agent that is two log versions ahead.
+	must(t, "upgrade the control node", c.controls()[0].install(ctx, fresh))
 	must(t, "upgrade "+upgraded.Name, upgraded.install(ctx, fresh))
 	_, err = box.Resume(ctx, 0)
 	must(t, "resume the sandbox", err)
 	if got := sh(list); got != want {
 		t.Fatalf("the release has saved %q, want %q", got, want)
 	}
-	runOnOldAgents("old-control-node")
-
-	must(t, "upgrade the control node", c.controls()[0].install(ctx, fresh))
 	runOnOldAgents("not-finalized")
 	sh("truncate -s 40G /tmp/huge")
 	_, err = box.Commit(ctx, "huge")

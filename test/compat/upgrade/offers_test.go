@@ -42,15 +42,15 @@ func TestOnlyNewAgentsGetTasksWithGPUsOrDatasets(t *testing.T) {
 			Command: []string{"sh", "-c", "head -n 1 /dev/nvidia0; head -n 1 /dev/nvidia1"}},
 	}
 
-	// The agent registers with a control node that drops its GPUs.
+	// The agent registers under a log version that drops its GPUs.
 	newAgent, oldAgent := c.agents()[0], c.agents()[1]
 	file := filepath.Join(newAgent.dir, "config.yaml")
 	settings, err := os.ReadFile(file)
 	must(t, "read the agent's settings", err)
 	settings = fmt.Appendf(settings, "cdi_dirs: %q\ndatasets: %q\n", machine.Dir, "ref="+data+":*")
 	must(t, "change the agent's settings", os.WriteFile(file, settings, 0o600))
-	must(t, "upgrade an agent", newAgent.install(ctx, fresh))
 	must(t, "upgrade the control node", c.controls()[0].install(ctx, fresh))
+	must(t, "upgrade an agent", newAgent.install(ctx, fresh))
 	// The agent must have its session before the upgrade is finalized, or a new one would bring the GPUs anyway.
 	for _, n := range c.agents() {
 		got := runOn(ctx, t, client, n, api.TaskRequest{Image: image, Command: []string{"true"}})
