@@ -183,7 +183,7 @@ func (s identityStage) storedFiles(t *testing.T) {
 }
 
 func (s identityStage) otherRuntime(t *testing.T) {
-	other := map[string]string{"direct": "docker", "docker": "direct"}[harness.Runtime()]
+	other := harness.OtherRuntime()
 	s.ReconfigureAgents(t, "runtime: "+other)
 	harness.Within(t, time.Minute, "the node has the runtime "+other, func() bool {
 		return (s.ListNodes(t)[0].Attributes[task.AttributeDirect] != "") == (other == "direct")

@@ -232,6 +232,14 @@ func Own(t *testing.T, flags ...string) *Cluster {
 // Runtime returns the runtime of agents whose test names none.
 func Runtime() string { return cmp.Or(os.Getenv("ECS_TEST_RUNTIME"), shipped.Runtime) }
 
+// OtherRuntime returns the runtime that agents do not use if their test names none.
+func OtherRuntime() string {
+	if Runtime() == "docker" {
+		return "direct"
+	}
+	return "docker"
+}
+
 // devUp starts a cluster whose control nodes serve HTTP from a port upwards.
 func devUp(dir string, port int, flags ...string) (*Cluster, error) {
 	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port),

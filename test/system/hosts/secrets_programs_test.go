@@ -124,7 +124,7 @@ func (b box) outlivesItsAgent(t *testing.T, v vault) {
 
 // otherRuntime repeats the essentials with the runtime that the other steps have not used.
 func otherRuntime(t *testing.T, v vault) {
-	other := map[string]string{"direct": "docker", "docker": "direct"}[harness.Runtime()]
+	other := harness.OtherRuntime()
 	v.ReconfigureAgents(t, "runtime: "+other)
 	harness.Within(t, time.Minute, "the node has the runtime "+other, func() bool {
 		return (v.admin.ListNodes(t)[0].Attributes[task.AttributeDirect] != "") == (other == "direct")
