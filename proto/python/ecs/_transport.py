@@ -19,7 +19,7 @@ from typing import IO, Any, TypeVar
 from . import _interrupt
 from ._config import Access, find_again, trusting
 from ._endpoint import BROKEN, NEVER, Endpoint, Request, basic
-from ._errors import APIError, ConfigError, Error, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage
+from ._errors import APIError, Error, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage
 
 T = TypeVar("T")
 
