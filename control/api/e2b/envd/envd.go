@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"path"
 	"slices"
-	"time"
 
 	"ecs/control/api/e2b"
 	"ecs/control/api/route"
@@ -27,7 +26,7 @@ func (h *Resource) Protocol(others []route.Route) route.Protocol {
 	return newSigners(h).accept(h.NewProtocol(e2b.Enters, slices.Concat(others, []route.Route{
 		{Method: "GET", Path: "/health", Handle: h.health},
 		{Method: "GET", Path: "/files", Handle: h.download, Audit: route.AuditAlways},
-		{Method: "POST", Path: "/files", Handle: h.upload, Body: route.BodyLimit{Bytes: math.MaxInt64, Within: time.Hour}},
+		{Method: "POST", Path: "/files", Handle: h.upload, Body: route.BodyLimit{Bytes: math.MaxInt64, Streamed: true}},
 		{Method: all, Path: e2b.ProcessService + "Start", Handle: streaming(h, call.start)},
 		{Method: all, Path: e2b.ProcessService + "Connect", Handle: streaming(h, call.connect)},
 		{Method: all, Path: e2b.ProcessService + "List", Handle: unary(h, call.list), Frees: true},

@@ -2,6 +2,7 @@ package envd
 
 import (
 	"compress/gzip"
+	"errors"
 	"io"
 	"mime"
 	"mime/multipart"
@@ -12,6 +13,7 @@ import (
 	"ecs/control/api/e2b"
 	"ecs/control/api/route"
 	"ecs/internal/sandbox"
+	"ecs/proto/api"
 )
 
 // maxUploaded limits the total length of the paths and metadata in one upload, in bytes, because the answer lists them all in memory.
@@ -172,4 +174,9 @@ func (s sent) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func unreadable(err error) error { return e2b.Invalid("the body cannot be read: %v", err) }
+func unreadable(err error) error {
+	if refusal, ok := errors.AsType[*api.Problem](err); ok {
+		return e2b.Invalid("%s", refusal.Detail)
+	}
+	return e2b.Invalid("the body cannot be read: %v", err)
+}
