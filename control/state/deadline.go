@@ -51,6 +51,9 @@ func (cmd MoveDeadline) apply(c *change) Outcome {
 	}
 	next := *t
 	next.MovedDeadline = deadline
+	if t.Spec.PauseByDefault { // A failed pause at the old deadline says nothing about the new one.
+		next.PauseError = ""
+	}
 	c.noteSpan(&next, cmd.In)
 	if t.ResumeFor > 0 {
 		next.ResumeFor = cmd.In

@@ -163,8 +163,9 @@ func TestASandboxInUseThatDoesNotFitIsSavedWithinTheQuota(t *testing.T) {
 		owner := c.ownerWithQuota(1 << 20)
 		client := c.Client.As(owner)
 		var forgotten *api.Sandbox
-		for range 6 {
-			forgotten = client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, time.Minute)).ID)
+		for i := range 6 { // They fit only one after the other, because an upload counts twice for a moment.
+			total := time.Minute + time.Duration(i)*10*time.Second
+			forgotten = client.Sandbox(c.submitAs(owner, c.withNoise(150<<10, total)).ID)
 		}
 		var used []*api.Sandbox
 		for i := range 5 { // All but the last fit into three quarters of the quota.
@@ -198,6 +199,24 @@ func TestForgottenSandboxesLeaveTheirNodesSoonDuringAnOutage(t *testing.T) {
 		time.Sleep(8 * time.Minute)
 		if got := c.get(idle.ID()); got.Paused == nil || c.Leader().Snapshot().Counts().Live > 0 {
 			c.T.Errorf("got %+v and %+v", got, c.Leader().Snapshot().Counts())
+		}
+	})
+}
+
+func TestASandboxThatIsUsedAgainDuringAnOutageIsNotForgotten(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		box := c.idleBox(api.TaskRequest{Timeouts: api.Timeouts{Total: oneMinute, Run: 60 * oneMinute}})
+		c.store.Fail(storetest.Down)
+		time.Sleep(2 * time.Minute)
+		for range 4 {
+			c.use(box)
+			time.Sleep(20 * time.Second)
+		}
+		time.Sleep(5 * time.Minute)
+		c.store.Fail(nil)
+		time.Sleep(2 * time.Minute)
+		if got := c.get(box.ID()); !got.PausedUnasked() {
+			c.T.Errorf("got %+v, want it paused after the outage", got)
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"ecs/control/state"
@@ -25,6 +24,8 @@ const (
 	// forgottenAllowance replaces task.Spec.PauseAllowance for a sandbox that is not in use, so that it does not keep
 	// other tasks waiting during an outage. The last try begins up to a minute later.
 	forgottenAllowance = 4 * time.Minute
+	// tryLingers is how long after a failed try to pause a sandbox its agent may still count that try as use.
+	tryLingers = 2 * time.Second
 )
 
 const cannotSave = "its agent cannot save files, which needs root"
@@ -70,6 +71,14 @@ func (s *Service) pauseWithinQuota(ctx context.Context, t *task.Task, unusedFor 
 	return err
 }
 
+// storesMuchWithoutQuota reports whether an owner without a quota stores as much as the room for pauses by default holds.
+// Nothing else would keep its forgotten sandboxes with a background process from filling the store.
+func (s *Service) storesMuchWithoutQuota(owner string) bool {
+	sn := s.State.Snapshot()
+	quota := sn.CeilingsOf(owner)
+	return (quota == nil || quota.Stored <= 0) && sn.StoredBy(owner) >= s.Room.Size()
+}
+
 // permitQuota returns an error if pauseWithinQuota would leave an owner too little of its quota.
 func (s *Service) permitQuota(t *task.Task) error {
 	if !s.sparesQuota || spareQuota(s.State.Snapshot(), t) == nil {
@@ -105,22 +114,41 @@ func maySave(sn *state.Snapshot, t *task.Task) bool {
 }
 
 // isFinal reports whether a pause has failed for a reason that does not pass by itself, unlike an outage.
+// task.CodeCannotCommit is not among those, because it also stands for a broken stream and for a copy that took too long.
 func isFinal(err error) bool {
-	final := []task.Code{task.CodeForbidden, task.CodeTooMany, task.CodeTooLarge, task.CodeNoStore,
-		task.CodeInvalidImage, task.CodeCannotCommit}
+	final := []task.Code{task.CodeForbidden, task.CodeTooMany, task.CodeTooLarge, task.CodeNoStore, task.CodeInvalidImage}
 	refused, ok := errors.AsType[*task.Error](err)
 	return ok && slices.Contains(final, refused.Code)
 }
 
-// usage tells whether anybody needs a sandbox that pauses by default. Each function asks the agent only once. A
-// try to pause counts as use itself, so seemsForgotten must be called before the first try.
-type usage struct{ seemsForgotten, hasWork func() bool }
+// usage is what the tries to pause one overdue sandbox have learnt about its callers.
+type usage struct {
+	attended bool
+	lastTry  time.Time // when the last try has ended
+}
 
-func (s *Service) useOf(ctx context.Context, t *task.Task) usage {
-	return usage{
-		seemsForgotten: sync.OnceValue(func() bool { return s.seemsForgotten(ctx, t) }),
-		hasWork:        sync.OnceValue(func() bool { return maySave(s.State.Snapshot(), t) && s.HasWork(ctx, t) }),
+// isUnattended reports whether a sandbox has seemed forgotten at the first try, and has had no call since. A try counts
+// as use itself, so only the time between two tries can show a call.
+func (s *Service) isUnattended(ctx context.Context, t *task.Task, use *usage) bool {
+	switch {
+	case use.lastTry.IsZero():
+		use.attended = !s.seemsForgotten(ctx, t)
+	case !use.attended:
+		untried := time.Since(use.lastTry)
+		unused, err := s.Agents.Unused(ctx, t)
+		use.attended = err == nil && unused < untried-tryLingers
 	}
+	return !use.attended
+}
+
+// hasWork reports whether a sandbox that could be saved may have processes of its user.
+func (s *Service) hasWork(ctx context.Context, t *task.Task) bool {
+	return maySave(s.State.Snapshot(), t) && s.HasWork(ctx, t)
+}
+
+// wasAskedToPause reports whether somebody has shown that they want to keep a sandbox.
+func wasAskedToPause(t *task.Task) bool {
+	return t.PauseWanted || t.Saved.PausedFor() == task.PauseRequested
 }
 
 // seemsForgotten reports whether a sandbox would only keep its node from other tasks if its pause fails. That is not so
@@ -129,7 +157,7 @@ func (s *Service) seemsForgotten(ctx context.Context, t *task.Task) bool {
 	if !maySave(s.State.Snapshot(), t) {
 		return true
 	}
-	if t.PauseWanted || t.Saved.PausedFor() == task.PauseRequested {
+	if wasAskedToPause(t) {
 		return false
 	}
 	unused, err := s.Agents.Unused(ctx, t)

@@ -40,7 +40,7 @@ func (s *Service) Deadlines(ctx context.Context) error {
 				working.Go(func() {
 					defer begun.Delete(t.ID)
 					pauses := wait.Backoff{First: time.Second, Longest: time.Minute}
-					use := s.useOf(ctx, t)
+					use := new(usage)
 					for s.tryOverdue(ctx, turns.of(t), t.Owner, t.ID, use) != nil && pauses.Wait(ctx) == nil {
 						continue
 					}
@@ -56,7 +56,7 @@ func (s *Service) Deadlines(ctx context.Context) error {
 // tryOverdue waits for a slot in the pool, and pauses a sandbox if it is still past its deadline. If pausing keeps
 // failing after the grace period (Spec.PauseAllowance), tryOverdue stops the sandbox. A forgotten sandbox gets a shorter
 // period, and none if its pause cannot succeed.
-func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID, use usage) error {
+func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner string, id task.ID, use *usage) error {
 	if postponed, err := s.postpone(ctx, id); postponed {
 		return err
 	}
@@ -71,19 +71,26 @@ func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner stri
 		if t, useLasts = s.overdue(id); t == nil {
 			return nil
 		}
+		defer func() { use.lastTry = time.Now() }()
 		return pause()
 	}
-	var forgotten bool
+	var unattended bool
 	err := inTurn(func() error {
-		forgotten = task.PausesByDefault(t) && use.seemsForgotten()
+		unattended = task.PausesByDefault(t) && s.isUnattended(ctx, t, use)
 		return s.pauseAutomatically(ctx, t, task.PauseDeadline, useLasts)
 	})
 	if t == nil || err == nil {
 		return err
 	}
-	forgotten = forgotten && !use.hasWork()
+	forgotten := unattended && !s.hasWork(ctx, t)
 	if task.PausesByDefault(t) && !forgotten && errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
-		err = inTurn(func() error { return s.pauseWithinQuota(ctx, t, useLasts) })
+		noRoom := err
+		err = inTurn(func() error {
+			if unattended && s.storesMuchWithoutQuota(t.Owner) {
+				return noRoom
+			}
+			return s.pauseWithinQuota(ctx, t, useLasts)
+		})
 	}
 	if t == nil || err == nil {
 		return err

@@ -82,7 +82,7 @@ func (i IdleTimeouts) expire(ctx context.Context, turns turns, t *task.Task, fai
 		used := errors.Is(err, &task.Error{Code: task.CodeStale})
 		tooLong := err != nil && !used && failing >= forgottenAllowance
 		hopeless := isFinal(err) || tooLong
-		if !task.PausesByDefault(t) || !hopeless {
+		if !task.PausesByDefault(t) || wasAskedToPause(t) || !hopeless {
 			return err
 		}
 		// The sandbox may have been used while it waited for its turn.

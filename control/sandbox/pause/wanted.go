@@ -10,6 +10,9 @@ import (
 	"ecs/internal/wait"
 )
 
+// afterRefusal is how long a wanted pause waits after a failure that somebody must mend. Each try freezes the sandbox.
+const afterRefusal = 2 * time.Minute
+
 var errResumed = &task.Error{Code: task.CodeBusy, Message: "the sandbox was resumed while its pause was being retried"}
 
 // RetryWanted pauses each sandbox that has task.Task.PauseWanted once its machine responds again. It runs on the leader
@@ -46,6 +49,7 @@ func (s *Service) retryWanted(ctx context.Context, turns *shares.Pool, owner str
 		if err := turns.Await(ctx, owner, 1); err != nil {
 			return
 		}
+		var err error
 		sn := s.State.Snapshot()
 		t := sn.Task(id)
 		wanted = t != nil && t.PauseWanted
@@ -54,9 +58,13 @@ func (s *Service) retryWanted(ctx context.Context, turns *shares.Pool, owner str
 			if t.Overdue(time.Now()) {
 				cause = task.PauseDeadline
 			}
-			_, _ = s.Pause(ctx, t, cause) // Pause logs its error, and the next round tries again.
+			_, err = s.Pause(ctx, t, cause) // Pause logs its error, and the next round tries again.
 		}
 		turns.Release(owner, 1)
+		if isFinal(err) {
+			s.noteError(ctx, t, Reason(err))
+			s.awaitEnd(ctx, t.Live().AttemptID(id), afterRefusal)
+		}
 	}
 }
 

@@ -60,6 +60,12 @@ func (r *UnaskedRoom) IsLow(owner string) bool {
 	return left < max(littleRoom, most/4)
 }
 
+// Size returns how many bytes the room holds.
+func (r *UnaskedRoom) Size() int64 {
+	_, all := r.State.Snapshot().Images().UnaskedBytes("")
+	return r.size(all)
+}
+
 // measure returns how many more bytes an owner may store, and how many it could store in an empty room. The other
 // arguments are the bytes of the uploads in progress.
 func (r *UnaskedRoom) measure(owner string, ownUploads, allUploads int64) (left, most int64) {
