@@ -48,6 +48,7 @@ func TestWhichRequestsCountAsReadingAResult(t *testing.T) {
 			"a wait without output":     {api.SubmitOptions{}, client.WaitWithoutOutput, state.Promised},
 			"a look at a detached task": {api.SubmitOptions{}, client.Get, state.Promised},
 			"polling after a wait":      {api.SubmitOptions{Wait: time.Millisecond}, client.Get, state.Spare},
+			"the status after a wait":   {api.SubmitOptions{Wait: time.Millisecond}, client.WaitWithoutOutput, state.Awaited},
 		} {
 			got, err := client.Submit(ctx, simulation.Script("sleep", "1s", ";", "print", "ok"), call.options)
 			if err != nil {
