@@ -144,15 +144,17 @@ func (cmd SetBlock) apply(c *change) Outcome {
 }
 
 // makeRoomForBlock reports whether there is room for another block. In a full list, it removes the blocks that were
-// lifted so long ago that all earlier credentials have expired.
+// lifted so long ago that all earlier credentials have expired. But a block stays while it may withhold secrets from
+// somebody's work; see predatesBlock.
 func (c *change) makeRoomForBlock() bool {
 	blocks := valuesOf(c.access.blocks)
 	count := len(blocks)
 	if count < maxBlocks {
 		return true
 	}
+	hasWork := c.peopleWithWork()
 	for _, b := range blocks {
-		if b.Lifted && c.now.Sub(b.ChangedAt) > access.MaxCredentialLife {
+		if b.Lifted && c.now.Sub(b.ChangedAt) > access.MaxCredentialLife && !hasWork[b.Person] {
 			c.access.blocks.Delete([]byte(b.Person))
 			count--
 		}

@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -38,5 +39,32 @@ func TestRulesAndBlocksSurviveASnapshot(t *testing.T) {
 		if err := w.do(state.Submit{Task: submitted}).Err; (err == nil) != isValid {
 			t.Errorf("%s: got %v", key, err)
 		}
+	}
+}
+
+func TestAFullListKeepsTheLiftedBlockOfSomebodyWithEarlierWork(t *testing.T) {
+	const rule = "0123456789abcdef"
+	w := newWorld(t)
+	w.must(aRule(rule, "example.com"))
+	earlier := w.submit("earlier", func(t *task.Task) {
+		t.Owner, t.SubmittedBy = "team:research", access.PersonKey(rule, "Ann")
+	})
+	w.now = w.now.Add(time.Second)
+	for _, person := range []string{"ann", "bob"} {
+		w.must(state.SetBlock{Block: access.Block{Person: person}})
+		w.must(state.SetBlock{Block: access.Block{Person: person, Lifted: true}})
+	}
+	w.now = w.now.Add(2 * access.MaxCredentialLife)
+	var blocks []state.Command
+	for i := range 10_000 - 1 { // The last one needs the room of a lifted block.
+		blocks = append(blocks, state.SetBlock{Block: access.Block{Person: fmt.Sprint("person", i)}})
+	}
+	for entry := range slices.Chunk(blocks, 4096) {
+		if err := w.all(entry...)[len(entry)-1].Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !w.sn().KeyIsRevoked(earlier) {
+		t.Error("the task from before the block gets secrets again")
 	}
 }

@@ -61,6 +61,28 @@ func (sn *Snapshot) predatesBlock(t *task.Task, person string) bool {
 	return !submitted.IsZero() && submitted.Before(block.ChangedAt)
 }
 
+// peopleWithWork returns the folded names of those who have logged in and have unfinished tasks or batches.
+func (c *change) peopleWithWork() map[string]bool {
+	if c.logVersion < LogVersionEndedAccess {
+		return nil
+	}
+	people := make(map[string]bool)
+	add := func(t *task.Task) {
+		if _, person, ok := access.SplitPersonKey(t.Submitter()); ok {
+			people[access.FoldName(person)] = true
+		}
+	}
+	for b := range c.openBatches() {
+		add(b.Template)
+	}
+	for _, t := range valuesOf(c.tasks) {
+		if t.State != task.Finished {
+			add(t)
+		}
+	}
+	return people
+}
+
 // markWorkOf sets SubmittedBy in the work of a revoked key that is about to be dropped, so that KeyIsRevoked does not
 // take it for a key in an htpasswd file. The work of a team has that field already.
 func (c *change) markWorkOf(k *access.Key) {

@@ -27,7 +27,7 @@ func StopBatches(ctx context.Context, log Log) error {
 	for {
 		sn := log.Snapshot()
 		changed := sn.WatchKeys()
-		for b := range sn.Batches() {
+		for b := range sn.OpenBatches() {
 			if !hasItemsToEnd(sn, b) {
 				continue
 			}
