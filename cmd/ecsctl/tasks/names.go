@@ -67,6 +67,10 @@ func findByName(ctx context.Context, console *cli.Console, client *api.Client, n
 	if err != nil {
 		return "", err
 	}
+	if len(open) == 1 && open[0].ID != t.ID && open[0].Batch == "" && isOwn(&open[0], client) && from.isRunOf(name) {
+		why := fmt.Sprintf("both a schedule's run and an unfinished task of yours have the name %s", name)
+		return "", refuseName(why, []api.Task{t, open[0]})
+	}
 	id, err := taskOfName(ctx, client, name, &t, from)
 	byHand := t.Batch == "" || from.first != nil && !from.first.Scheduled
 	// Somebody who ends a task, or waits for one that they have just started, does not mean a schedule's result.

@@ -50,3 +50,30 @@ func TestANameIsNotResolvedWhileItsScheduleIsUnknown(t *testing.T) {
 		}
 	})
 }
+
+// overtakenTrial is a service without a network, in which a schedule's run has finished during an older trial.
+type overtakenTrial struct{}
+
+func (overtakenTrial) RoundTrip(r *http.Request) (*http.Response, error) {
+	status, body := http.StatusNotFound, `{"code":"not_found"}`
+	switch {
+	case r.URL.Path == "/v2/tasks" && r.URL.Query().Has("state"):
+		status, body = http.StatusOK, `{"tasks":[{"id":"01trial","state":"running"}]}`
+	case r.URL.Path == "/v2/tasks":
+		status, body = http.StatusOK, `{"tasks":[{"id":"01run-000000","batch":"01run","state":"finished"}]}`
+	case strings.HasPrefix(r.URL.Path, "/v2/batches/"):
+		status, body = http.StatusOK, `{"id":"01run","name":"sync","scheduled":true}`
+	}
+	return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader(body)), Request: r}, nil
+}
+
+func TestANewerRunOfAScheduleIsNotTheResultOfATrial(t *testing.T) {
+	client, err := api.New([]string{"http://127.0.0.1:1"}, "k", "s", api.WithTransport(overtakenTrial{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, err := findByName(t.Context(), &cli.Console{Stderr: io.Discard}, client, "sync", ForResult)
+	if err == nil || !strings.Contains(err.Error(), "01trial") || !strings.Contains(err.Error(), "01run-000000") {
+		t.Errorf("got %q and %v, want a refusal that lists both tasks", id, err)
+	}
+}
