@@ -201,6 +201,27 @@ func TestANewContextWithoutAnAddressIsForTheCurrentCluster(t *testing.T) {
 	}
 }
 
+func TestANewContextTakesNoVariablesTogetherWithAnotherContext(t *testing.T) {
+	home := t.TempDir()
+	add := func(args ...string) (status int, saved cli.Context) {
+		i := inHome(home, "ECS_ENDPOINT=http://staging", "ECS_KEY=staging", "ECS_SECRET=s")
+		status = i.Run(append([]string{"context", "add"}, args...))
+		f, err := cli.ReadContexts(i.Vars)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return status, f.Contexts[args[0]]
+	}
+	add("prod", "--endpoint", "http://prod", "--api-key", "admin", "--api-secret", "s")
+	_, got := add("ci", "--context", "prod", "--api-key", "ci", "--api-secret", "s")
+	if !slices.Equal(got.Endpoints, []string{"http://prod"}) {
+		t.Errorf("got %+v, want the cluster of the context prod", got)
+	}
+	if status, got := add("mixed", "--context", "prod"); status != cli.ExitUsage {
+		t.Errorf("got status %d and %+v, want a refusal of the other cluster's key", status, got)
+	}
+}
+
 func TestTheFilesOfAContextAreReadAsEditorsSaveThem(t *testing.T) {
 	home := t.TempDir()
 	if _, err := clusterfiles.Init(home+"/ca", "test", time.Now()); err != nil {

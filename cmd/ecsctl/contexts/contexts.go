@@ -108,12 +108,13 @@ func contextAdd(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		made.Key, made.Secret = e.Vars.Pick(e.Target.Key, "ECS_KEY", ""), e.Vars.Pick(e.Target.Secret, "ECS_SECRET", "")
+		made.Key, made.Secret = e.Target.Given(e.Target.Key, "ECS_KEY"), e.Target.Given(e.Target.Secret, "ECS_SECRET")
 		if credentials != "" {
 			made.Key, made.Secret = "", ""
 			made.Credentials, err = filepath.Abs(credentials)
 		} else if made.Key == "" || made.Secret == "" {
-			return cli.Usagef("an API key and its secret are required: use --credentials, --api-key and --api-secret, or set ECS_KEY and ECS_SECRET")
+			return cli.Usagef("an API key and its secret are required: use --credentials, --api-key and --api-secret, " +
+				"or set ECS_KEY and ECS_SECRET, which count only without --context")
 		}
 		if made.CACert != "" && err == nil {
 			made.CACert, err = filepath.Abs(made.CACert)
@@ -140,8 +141,8 @@ func contextAdd(e *cli.Env) *cobra.Command {
 // chosenCluster returns the endpoints and the CA for a new context. Without an endpoint, they are those that any other
 // command would use with the same flags and variables.
 func chosenCluster(e *cli.Env) (cli.Context, error) {
-	if e.Vars.Pick(e.Target.Endpoint, "ECS_ENDPOINT", "") != "" {
-		return cli.Context{Endpoints: e.Target.Endpoints(), CACert: e.Vars.Pick(e.Target.CACert, "ECS_CA_CERT", "")}, nil
+	if e.Target.Given(e.Target.Endpoint, "ECS_ENDPOINT") != "" {
+		return cli.Context{Endpoints: e.Target.Endpoints(), CACert: e.Target.Given(e.Target.CACert, "ECS_CA_CERT")}, nil
 	}
 	urls, _, err := e.Target.Cluster()
 	return cli.Context{Endpoints: urls, CACert: e.Target.CAFile()}, err

@@ -45,7 +45,7 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 	if err := t.useContext(); err != nil {
 		return nil, "", "", nil, err
 	}
-	key, secret = t.given(t.Key, "ECS_KEY"), t.given(t.Secret, "ECS_SECRET")
+	key, secret = t.Given(t.Key, "ECS_KEY"), t.Given(t.Secret, "ECS_SECRET")
 	isSaved := key == "" && secret == ""
 	if isSaved {
 		if key, secret, err = t.context.credentials(); err != nil {
@@ -54,7 +54,7 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 	}
 	if isSaved && t.whyUnused != "" {
 		return nil, "", "", nil, Usagef("there is no API key for %s: %s; otherwise set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret",
-			shownEndpoints(t.given(t.Endpoint, "ECS_ENDPOINT")), t.whyUnused)
+			shownEndpoints(t.Given(t.Endpoint, "ECS_ENDPOINT")), t.whyUnused)
 	}
 	if key == "" || secret == "" {
 		return nil, "", "", nil, Usagef("an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret (`ecsctl dev status` prints those of a dev cluster on this machine)")
@@ -81,7 +81,7 @@ func (t *Target) Cluster() (urls []string, roots *x509.CertPool, err error) {
 			return nil, nil, err
 		}
 	}
-	if len(t.context.Endpoints) > 0 && t.given(t.Endpoint, "ECS_ENDPOINT") == "" {
+	if len(t.context.Endpoints) > 0 && t.Given(t.Endpoint, "ECS_ENDPOINT") == "" {
 		return t.context.Endpoints, roots, nil
 	}
 	return t.Endpoints(), roots, nil
@@ -94,7 +94,7 @@ func (t *Target) LastLogin() (name string, _ *Login) { return t.contextName, t.c
 func (t *Target) ContextName() string { return t.contextName }
 
 // CAFile returns the file from which Access has read the authorities, or "".
-func (t *Target) CAFile() string { return cmp.Or(t.given(t.CACert, "ECS_CA_CERT"), t.context.CACert) }
+func (t *Target) CAFile() string { return cmp.Or(t.Given(t.CACert, "ECS_CA_CERT"), t.context.CACert) }
 
 // Client returns a client for the cluster. The caller closes it.
 func (t *Target) Client(options ...api.Option) (*api.Client, error) {
@@ -120,9 +120,9 @@ func (t *Target) Endpoints() []string {
 	return splitEndpoints(t.vars.Pick(t.Endpoint, "ECS_ENDPOINT", DefaultEndpoint))
 }
 
-// given returns the value of a flag, or else of a variable. With --context it ignores the
+// Given returns the value of a flag, or else of a variable. With --context it ignores the
 // variable, which may belong to another cluster.
-func (t *Target) given(flag, variable string) string {
+func (t *Target) Given(flag, variable string) string {
 	if t.contextFlag != "" {
 		return flag
 	}
@@ -139,7 +139,7 @@ func (t *Target) useContext() error {
 	if err != nil {
 		return err
 	}
-	name, endpoint := t.given(t.contextFlag, "ECS_CONTEXT"), t.given(t.Endpoint, "ECS_ENDPOINT")
+	name, endpoint := t.Given(t.contextFlag, "ECS_CONTEXT"), t.Given(t.Endpoint, "ECS_ENDPOINT")
 	if name = cmp.Or(name, f.Current); name == "" && endpoint == "" {
 		return nil
 	}
