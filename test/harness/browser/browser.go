@@ -36,6 +36,12 @@ func Trusting(cert *x509.Certificate) chromedp.ExecAllocatorOption {
 	return chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(sum[:]))
 }
 
+// headlessShell is Debian's build of Chromium without the browser's own window. It needs a third of the processor time.
+const headlessShell = "/usr/lib/chromium/chromium-headless-shell"
+
+// Whole starts the complete browser, for tests of what the headless shell lacks, such as prefetching.
+func Whole() chromedp.ExecAllocatorOption { return chromedp.ExecPath("") }
+
 // Start returns the context of a tab in a new Chromium, which starts with the first action.
 // The listener gets the tab's events. The browser and its files are removed
 // when the test ends.
@@ -54,6 +60,9 @@ func Start(t testing.TB, listener func(event any), options ...chromedp.ExecAlloc
 	})
 	flags := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.Flag("headless", "new"), chromedp.UserDataDir(newProfile(t)), chromedp.Env("TMPDIR="+temp),
 		chromedp.Flag("host-resolver-rules", loopbackOnly), chromedp.Flag("no-proxy-server", true), chromedp.Flag("disable-features", costlyFeatures))
+	if _, err := os.Stat(headlessShell); err == nil { // Ubuntu has no such package.
+		flags = append(flags, chromedp.ExecPath(headlessShell))
+	}
 	flags = append(flags, options...)
 	if os.Geteuid() == 0 {
 		flags = append(flags, withoutNetlink(t), chromedp.NoSandbox) // the sandbox does not work for root

@@ -74,7 +74,7 @@ func (w *web) bare(name string) *api.PortLink {
 }
 
 func (w *web) browser(t *testing.T) *browser.Tab {
-	return browser.NewTab(t, "", browser.Trusting(w.cert))
+	return browser.NewTab(t, "", browser.Trusting(w.cert), browser.Whole())
 }
 
 // get makes a request as a program does. The status is 0 if there was no answer.
