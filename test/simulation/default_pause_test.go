@@ -221,6 +221,58 @@ func TestASandboxThatIsUsedAgainDuringAnOutageIsNotForgotten(t *testing.T) {
 	})
 }
 
+func TestAnIdleSandboxThatWasPausedOnRequestOutlastsAnOutage(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		box := c.idleBox(api.TaskRequest{Timeouts: api.Timeouts{Idle: oneMinute}})
+		_, err := box.Pause(c.T.Context())
+		c.must(err)
+		_, err = box.Resume(c.T.Context(), 0)
+		c.must(err)
+		c.store.Fail(storetest.Down)
+		time.Sleep(8 * time.Minute)
+		if got := c.get(box.ID()); got.State != api.StateRunning {
+			c.T.Errorf("got %+v, want it to keep its newer files", got)
+		}
+	})
+}
+
+func TestAnExtensionEndsTheErrorOfAPause(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		box := c.idleBox(api.TaskRequest{Timeouts: api.Timeouts{Total: oneMinute, Run: 60 * oneMinute}})
+		c.store.Fail(storetest.Down)
+		time.Sleep(150 * time.Second)
+		if got := c.get(box.ID()); got.PauseError == "" {
+			c.T.Fatalf("got %+v, want a failed pause", got)
+		}
+		got, err := box.SetDeadline(c.T.Context(), 10*time.Minute)
+		if c.must(err); got.PauseError != "" {
+			c.T.Errorf("the error %q has outlasted its deadline", got.PauseError)
+		}
+	})
+}
+
+func TestAPauseThatACleanUpCannotRepeatSaysWhy(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		owner := c.ownerWithQuota(1 << 20)
+		ctx, client := c.T.Context(), c.Client.As(owner)
+		var id string
+		for i := range 6 { // The last one does not fit.
+			id = c.submitAs(owner, c.withNoise(180<<10, time.Hour)).ID
+			time.Sleep(time.Second)
+			if _, err := client.Sandbox(id).Pause(ctx); (err == nil) != (i < 5) {
+				c.T.Fatalf("pause %d: got %v", i, err)
+			}
+		}
+		_, err := client.CleanUp(ctx, id, api.KeepPaused)
+		c.must(err)
+		time.Sleep(30 * time.Second)
+		got, err := client.Get(ctx, id)
+		if c.must(err); got.State != api.StateRunning || !strings.Contains(got.PauseError, "stored") {
+			c.T.Errorf("got %+v, want it running with the quota as the reason", got)
+		}
+	})
+}
+
 func TestOwnersBeyondTheirSharesLeaveRoomForOthers(t *testing.T) {
 	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
 		ctx := c.T.Context()

@@ -63,3 +63,21 @@ func TestAResultStaysForItsRetention(t *testing.T) {
 		mate.answers(t, 0, detach)
 	})
 }
+
+func TestOnlyASandboxWithProcessesIsSavedBeyondTheRoom(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "1", "--agents", "1")
+	c.prints(t, "cluster", "set", "max_default_pauses=1MiB")
+	c.Script(t, `open_box() {
+	box=$(ecsctl run -d --idle --total-timeout 40s $IMAGE 2>/dev/null)
+	ecsctl exec $box sh -c "head -c 2000000 /dev/urandom >/tmp/noise; $1"
+	echo $box
+}
+busy=$(open_box 'sleep 600 >/dev/null 2>&1 &')
+quiet=$(open_box true)
+ecsctl wait $busy
+ecsctl wait $quiet
+ecsctl tasks show $quiet | grep -q max_default_pauses
+ecsctl resume $busy >/dev/null
+ecsctl exec $busy stat -c %s /tmp/noise`).Prints(t, "paused\ndeadline_exceeded\n2000000\n")
+}
