@@ -66,6 +66,25 @@ func TestWhichRequestsCountAsReadingAResult(t *testing.T) {
 	})
 }
 
+func TestAWaitThatGetsAPartOfTheOutputDoesNotCountAsReading(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Agents: 1}, func(c *simulation.Cluster) {
+		ctx, client := c.T.Context(), c.Client.As("ann")
+		request := simulation.Script("spew", "2000000")
+		request.MaxOutput = 4 << 20
+		got, err := client.Submit(ctx, request, api.SubmitOptions{})
+		if err != nil {
+			c.T.Fatal(err)
+		}
+		if got, err = client.Wait(ctx, got.ID); err != nil || got.Stdout.Kept != 2000000 {
+			c.T.Fatalf("got %v, want more output than a response includes", err)
+		}
+		time.Sleep(10 * time.Second)
+		if kind := state.KindOf(c.Leader().Snapshot().Task(task.ID(got.ID))); kind != state.Promised {
+			c.T.Errorf("got the kind %d, want a promised result", kind)
+		}
+	})
+}
+
 // crowdOwners appear one after the other, so that the later ones find the room used up.
 var crowdOwners = []string{"greedy", "second", "third", "late"}
 

@@ -339,9 +339,9 @@ func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *tas
 	err = codec.WriteTask(w, &v, output[0], output[1])
 	switch isGet := r.Method == http.MethodGet; {
 	case err != nil || r.Context().Err() != nil: // the client has disconnected
+	case isGet && !isAllOutput(t.Result, output): // The caller may have wanted only the status.
 	case isGet && opts.wait > 0 && maxInline > 0:
 		h.Submitter.Collected(r, t)
-	case isGet && !isAllOutput(t.Result, output): // The caller may have wanted only the status.
 	case isGet || opts.wait > 0:
 		h.Submitter.Delivered(r, t)
 	}
