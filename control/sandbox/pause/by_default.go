@@ -121,9 +121,10 @@ func isFinal(err error) bool {
 	return ok && slices.Contains(final, refused.Code)
 }
 
-// usage is what the tries to pause one overdue sandbox have learnt about its callers.
+// usage is what the tries to pause one overdue sandbox have learnt about its use.
 type usage struct {
 	attended bool
+	worked   bool
 	lastTry  time.Time // when the last try has ended
 }
 
@@ -141,9 +142,11 @@ func (s *Service) isUnattended(ctx context.Context, t *task.Task, use *usage) bo
 	return !use.attended
 }
 
-// hasWork reports whether a sandbox that could be saved may have processes of its user.
-func (s *Service) hasWork(ctx context.Context, t *task.Task) bool {
-	return maySave(s.State.Snapshot(), t) && s.HasWork(ctx, t)
+// hasWorked reports whether a sandbox that could be saved may have had processes of its user at any try. Those that have
+// ended since may have left their results in its files.
+func (s *Service) hasWorked(ctx context.Context, t *task.Task, use *usage) bool {
+	use.worked = use.worked || maySave(s.State.Snapshot(), t) && s.HasWork(ctx, t)
+	return use.worked
 }
 
 // wasAskedToPause reports whether somebody has shown that they want to keep a sandbox.

@@ -82,7 +82,7 @@ func (s *Service) tryOverdue(ctx context.Context, turns *shares.Pool, owner stri
 	if t == nil || err == nil {
 		return err
 	}
-	forgotten := unattended && !s.hasWork(ctx, t)
+	forgotten := unattended && !s.hasWorked(ctx, t, use)
 	if task.PausesByDefault(t) && !forgotten && errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
 		noRoom := err
 		err = inTurn(func() error {

@@ -35,9 +35,16 @@ func TestABackgroundProcessAloneDoesNotLetASandboxFillTheStore(t *testing.T) {
 			Room:    &images.UnaskedRoom{State: c, Limit: func() int64 { return 0 }, Space: full},
 			HasWork: func(context.Context, *task.Task) bool { return true },
 			Change:  func(_ context.Context, cmd state.Command, _ string) error { c.apply(cmd); return nil }}
-		err := s.tryOverdue(t.Context(), newTurns().byDefault, "ann", "box", new(usage))
+		use := new(usage)
+		try := func() error { return s.tryOverdue(t.Context(), newTurns().byDefault, "ann", "box", use) }
+		err := try()
 		if err == nil || !strings.Contains(err.Error(), "max_default_pauses") {
 			t.Errorf("got %v, want the refusal of the room", err)
+		}
+		s.HasWork = func(context.Context, *task.Task) bool { return false } // The process has left its results.
+		time.Sleep(time.Second)
+		if err := try(); err == nil {
+			t.Error("the second try has no error")
 		}
 		if box := c.Snapshot().Task("box"); box.Ending() {
 			t.Errorf("the sandbox has been stopped before the end of its grace period: %s", box.StopReason)
