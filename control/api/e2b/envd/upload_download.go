@@ -80,6 +80,7 @@ type uploaded struct {
 }
 
 func (h *Resource) upload(w http.ResponseWriter, r *route.Request) error {
+	r.RemoveDeadline() // The sandbox may have to resume first.
 	shareIfSigned(w, r)
 	client, err := h.enter(r)
 	if err != nil {
