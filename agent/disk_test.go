@@ -104,6 +104,21 @@ func TestAnEvictedTaskIsRetriedUnlessItHasFilledTheDisk(t *testing.T) {
 	})
 }
 
+// A program that fills the disk at once can fail before the agent kills it for that. The engine reports the exit late,
+// so that the agent still decides to kill the program.
+func TestAProgramThatFailsJustBeforeItsEvictionIsToldThatTheDiskWasFull(t *testing.T) {
+	onDisk(t, 60*gib, func(c *cluster) {
+		c.engine.slow("wait", 5*time.Second)
+		fills := command("write 64400000000;exit 1")
+		fills.InfrastructureRetries = 2
+		r := c.result(c.assign("fills", fills), time.Minute).result
+		const reason = "the disk of its node was full, mostly because of this task's files and those of its key or team"
+		if r.Outcome != task.Exited || r.ExitCode != 1 || r.Reason != reason {
+			t.Errorf("got %+v, want exit code 1 because %q", r, reason)
+		}
+	})
+}
+
 // In this test, the disk is filled by files that belong to no task. The agent must not kill any program, because that
 // would not free the space. A program that then fails on its own is retried, if its task allows retries.
 func TestAProgramThatFailsOnADiskFullOfOtherFilesIsRetried(t *testing.T) {

@@ -139,7 +139,7 @@ func (m *Manager) WasShortSince(ctx context.Context, since time.Time) (short boo
 // evicted the task that caused it.
 func (m *Manager) Explain(ctx context.Context, id task.AttemptID, f Failure) (cause Cause, lacking Resource) {
 	var failed *Attempt
-	// Errors from m.do are ignored. They mean that the agent is stopping or the task was cancelled, so the cause no
+	// Errors from m.do are ignored. They mean that the agent is stopping or the attempt was abandoned, so the cause no
 	// longer matters.
 	_ = m.do(ctx, func(l *loop) {
 		l.decideIfLow()

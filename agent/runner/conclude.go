@@ -75,7 +75,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	r.setRetention(mayRetry)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
-	explainByDisk(r.life.work, r.cfg.Disk, &r.assigned, failure, result)
+	// A request to stop must not cut this short. The agent evicts a program that fills the disk, and such a program has
+	// often failed by itself just before.
+	explainByDisk(r.life.attempt, r.cfg.Disk, &r.assigned, failure, result)
 	if r.upload != nil && !r.life.abandoned() {
 		r.upload.finish(result)
 	}
