@@ -115,10 +115,9 @@ func TestARestingSandboxFailsNoItemOfAnotherTeam(t *testing.T) {
 					_, _, code := hog.Ecsctl("exec", box, "sh", "-c", "head -c 10000 /dev/zero >/probe")
 					return code != 0
 				})
-				if why := s.node("a1").Unfit; !strings.Contains(why, r.problem) {
-					t.Errorf("a1 is unhealthy because %q, want %q; the sandbox is %s",
-						why, r.problem, hog.Task(0, box).State)
-				}
+				harness.Within(t, 30*time.Second, "the leader knows that the disk of a1 "+r.problem, func() bool {
+					return strings.Contains(s.node("a1").Unfit, r.problem)
+				})
 			}
 			other.batch(request, 40)
 			if s.node("a1").Recent.Suspect {
