@@ -68,7 +68,7 @@ func (s *supervisor) describeForDisk(m *attempt) *disk.Attempt {
 // stopForDisk ends an attempt because its files or its image take too much disk space. If the program has not started
 // yet, or if other files have filled the disk, the outcome is task.Interrupted, so that the task may run on another node.
 func stopForDisk(m *attempt, reason string, cause disk.Cause) {
-	stop := &runner.Stopped{Outcome: task.Interrupted, Reason: reason}
+	stop := &runner.Stopped{Outcome: task.Interrupted, Reason: reason, ForDisk: true}
 	switch {
 	case m.Container() == nil:
 	case cause == disk.OthersFiles && !m.spec.Idle && m.spec.RetriesAfterLoss():

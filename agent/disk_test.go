@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/agent/disk"
+	"ecs/agent/runtime/fake"
 	"ecs/internal/task"
 )
 
@@ -116,6 +117,42 @@ func TestAProgramThatFailsJustBeforeItsEvictionIsToldThatTheDiskWasFull(t *testi
 		if r.Outcome != task.Exited || r.ExitCode != 1 || r.Reason != reason {
 			t.Errorf("got %+v, want exit code 1 because %q", r, reason)
 		}
+	})
+}
+
+// The agent decides to evict the program, because other files have filled the disk. By then the program has succeeded,
+// but the engine has not reported its exit yet.
+func TestAProgramThatSucceedsJustBeforeItsEvictionDoesNotRunAgain(t *testing.T) {
+	onDisk(t, 4*gib, func(c *cluster) {
+		c.engine.slow("wait", 9*time.Second)
+		succeeds := command("write 600000000;exit 0")
+		succeeds.InfrastructureRetries = 2
+		id := c.assign("succeeds", succeeds)
+		time.Sleep(time.Second)
+		c.engine.disk.Store(gib / 2)
+		r := c.result(id, time.Minute).result
+		if c.engine.count("kill") == 0 {
+			t.Fatal("the agent has not tried to evict the program")
+		}
+		if r.Outcome != task.Exited || r.ExitCode != 0 {
+			t.Errorf("got %s because %q, want the program's own exit", r.Outcome, r.Reason)
+		}
+	})
+}
+
+// The program exceeds its disk limit and exits, and the agent notices the excess only while it copies the files.
+func TestAStopForTheDiskCostsNoFilesOfAProgramThatHasEnded(t *testing.T) {
+	inRestarts(t, func(c *cluster, engine *fake.Engine) {
+		c.setFreeSpace(func() int64 { return 50 * gib })
+		engine.SlowCopy(3 * time.Second)
+		spec := leaves("fill /large 2000000;exit 0", "/out/a")
+		spec.Resources.Disk = 1 << 20
+		id := c.assign("t", spec)
+		r := c.result(id, time.Minute).result
+		if r.Outcome != task.Exited || r.ExitCode != 0 {
+			t.Errorf("got %s because %q, want the program's own exit", r.Outcome, r.Reason)
+		}
+		c.wantAlpha(id, r)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"ecs/agent/journal"
 	"ecs/agent/runtime"
 	"ecs/agent/upload"
+	"ecs/internal/task"
 	"ecs/internal/wait"
 )
 
@@ -61,7 +62,8 @@ func (f *Factory) Adopt(ctx context.Context, record journal.Record) *Runner {
 	}
 	r.times.Timings, r.times.startedAt = record.Timings, record.Begun
 	if record.Stop != nil {
-		r.life.askToEnd(&Stopped{Outcome: record.Stop.Outcome, Reason: record.Stop.Reason},
+		forDisk := record.Stop.Outcome == task.Exited
+		r.life.askToEnd(&Stopped{Outcome: record.Stop.Outcome, Reason: record.Stop.Reason, ForDisk: forDisk},
 			time.Until(record.Stop.KillAt))
 	}
 	return r

@@ -82,7 +82,8 @@ func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outpu
 // collectUntilStopped copies the task's result files out of the container. If the task is stopped or the node leaves
 // the cluster during the copying, the effect depends on where the files go:
 //
-//   - If they go to the node's disk (upload is nil), the copying is cancelled and the files are lost.
+//   - If they go to the node's disk (upload is nil), the copying is cancelled and the files are lost. A stop
+//     because of the task's disk use is ignored, since the program has ended and the copying takes limited time.
 //   - If they go to the object store, the upload gets a little more time. If that is not enough, the files are
 //     copied to the node's disk instead.
 //
@@ -91,14 +92,18 @@ func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error)
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
 	}
-	within := c.life.attempt
+	ctx, cut := context.WithCancelCause(c.life.attempt)
+	defer cut(nil)
 	if c.life.work.Err() == nil {
 		// The task has not been stopped so far, so let a later stop request cancel the copying. An earlier request does
 		// not cancel it, because that request was meant to end the program and not to discard the files.
-		within = c.life.work
+		unwatch := context.AfterFunc(c.life.work, func() {
+			if why := context.Cause(c.life.work); upload != nil || !isForDisk(why) {
+				cut(why)
+			}
+		})
+		defer unwatch()
 	}
-	ctx, cut := context.WithCancelCause(within)
-	defer cut(nil)
 	c.cancel.Store(&cut)
 	if upload != nil {
 		return upload.collect(ctx)

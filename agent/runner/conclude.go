@@ -38,7 +38,11 @@ const (
 func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	// The exit is timed here, because collecting the output files can take long.
 	failure := disk.Failure{StartedAt: began, ExitedAt: time.Now()}
-	result = unlessDamaged(r.life.work, r.cfg.Damage, r.Image(), resultOf(exit, err))
+	// A request to stop does not end the search for the cause of a failure. For example, the agent evicts a program that
+	// fills the disk, and such a program has often failed by itself just before.
+	diagnosis, endDiagnosis := afterGrace(r.life.attempt, r.life.staying, LeaveGrace)
+	defer endDiagnosis()
+	result = unlessDamaged(diagnosis, r.cfg.Damage, r.Image(), resultOf(exit, err))
 	blameDisk(r.life.work, r.cfg.Disk, began, err, result)
 	if result.Outcome == task.Interrupted {
 		r.cfg.Health.AttemptInterrupted()
@@ -75,9 +79,7 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	r.setRetention(mayRetry)
 	result.Stdout, result.Stderr = r.output.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
-	// A request to stop must not cut this short. The agent evicts a program that fills the disk, and such a program has
-	// often failed by itself just before.
-	explainByDisk(r.life.attempt, r.cfg.Disk, &r.assigned, failure, result)
+	explainByDisk(diagnosis, r.cfg.Disk, &r.assigned, failure, result)
 	if r.upload != nil && !r.life.abandoned() {
 		r.upload.finish(result)
 	}

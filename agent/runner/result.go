@@ -20,10 +20,19 @@ var (
 type Stopped struct {
 	Outcome task.Outcome
 	Reason  string
+	// ForDisk is true if the agent itself stops the attempt because of its disk use. The program then gets no stop
+	// signal, so any exit other than a kill is its own.
+	ForDisk bool
 }
 
 // Error implements error.
 func (s *Stopped) Error() string { return s.Reason }
+
+// isForDisk reports whether an attempt was stopped because of its disk use.
+func isForDisk(err error) bool {
+	stop, ok := errors.AsType[*Stopped](err)
+	return ok && stop.ForDisk
+}
 
 // sigkilled is the exit code of a program that SIGKILL ended.
 const sigkilled = 137
@@ -41,11 +50,9 @@ func resultOf(exit runtime.Exit, err error) *task.Result {
 	switch {
 	case err == nil:
 		return resultOfExit(exit)
-	// The program was to be killed for using too much disk space.
+	case isForDisk(err) && stopExitCode(exit) != nil:
+		return resultOfExit(exit) // The program ended by itself before it could be killed.
 	case errors.As(err, &stop) && stop.Outcome == task.Exited:
-		if stopExitCode(exit) != nil {
-			return resultOfExit(exit) // The program ended by itself before it could be killed.
-		}
 		return &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: sigkilled, Signal: "SIGKILL", Exceeded: task.ExceededDisk, Reason: stop.Reason}
 	case errors.As(err, &stop):
 		return &task.Result{Outcome: stop.Outcome, Reason: stop.Reason, StopExitCode: stopExitCode(exit)}

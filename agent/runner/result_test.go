@@ -25,7 +25,7 @@ func TestResultOf(t *testing.T) {
 		{"out of memory", runtime.Exit{Signal: "SIGKILL", OOMKilled: true}, nil,
 			task.Result{Outcome: task.OOMKilled, HasExit: true, ExitCode: 137, Signal: "SIGKILL", Reason: "the program needed more memory than its limit"}},
 		{"taken away", runtime.Exit{Code: 137, Interrupted: "killed"}, nil, task.Result{Outcome: task.Interrupted, Reason: "killed"}},
-		{"stopped", runtime.Exit{Code: 137}, &Stopped{task.DeadlineExceeded, "late"}, task.Result{Outcome: task.DeadlineExceeded, Reason: "late"}},
+		{"stopped", runtime.Exit{Code: 137}, &Stopped{Outcome: task.DeadlineExceeded, Reason: "late"}, task.Result{Outcome: task.DeadlineExceeded, Reason: "late"}},
 		{"failure", runtime.Exit{}, fmt.Errorf("start: %w", &runtime.Failure{Outcome: task.StartFailed, Reason: "bad user", Err: broken}),
 			task.Result{Outcome: task.StartFailed, Reason: "bad user"}},
 		{"failure without a reason", runtime.Exit{}, &runtime.Failure{Outcome: task.ImageInvalid, Err: broken},
