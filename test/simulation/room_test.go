@@ -66,12 +66,22 @@ func TestWhichRequestsCountAsReadingAResult(t *testing.T) {
 	})
 }
 
+// Otherwise a busy service whose tasks print much would use up the room for waiting calls.
+func TestAnAwaitedTaskWithLongOutputMayGoEarlyAfterItsWait(t *testing.T) {
+	waitForLongOutput(t, api.SubmitOptions{Awaited: true}, state.Spare)
+}
+
 func TestAWaitThatGetsAPartOfTheOutputDoesNotCountAsReading(t *testing.T) {
+	waitForLongOutput(t, api.SubmitOptions{}, state.Promised)
+}
+
+// waitForLongOutput checks the kind of a task's record after a wait whose response has only a part of the output.
+func waitForLongOutput(t *testing.T, options api.SubmitOptions, want state.RecordKind) {
 	simulation.Bubble(t, simulation.Options{Agents: 1}, func(c *simulation.Cluster) {
 		ctx, client := c.T.Context(), c.Client.As("ann")
 		request := simulation.Script("spew", "2000000")
 		request.MaxOutput = 4 << 20
-		got, err := client.Submit(ctx, request, api.SubmitOptions{})
+		got, err := client.Submit(ctx, request, options)
 		if err != nil {
 			c.T.Fatal(err)
 		}
@@ -79,8 +89,8 @@ func TestAWaitThatGetsAPartOfTheOutputDoesNotCountAsReading(t *testing.T) {
 			c.T.Fatalf("got %v, want more output than a response includes", err)
 		}
 		time.Sleep(10 * time.Second)
-		if kind := state.KindOf(c.Leader().Snapshot().Task(task.ID(got.ID))); kind != state.Promised {
-			c.T.Errorf("got the kind %d, want a promised result", kind)
+		if kind := state.KindOf(c.Leader().Snapshot().Task(task.ID(got.ID))); kind != want {
+			c.T.Errorf("got the kind %d, want %d", kind, want)
 		}
 	})
 }

@@ -337,11 +337,14 @@ func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *tas
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
 	err = codec.WriteTask(w, &v, output[0], output[1])
-	switch isGet := r.Method == http.MethodGet; {
+	isGet := r.Method == http.MethodGet
+	waitedForOutput := opts.wait > 0 && maxInline > 0
+	gotAllOutput := isAllOutput(t.Result, output)
+	switch {
 	case err != nil || r.Context().Err() != nil: // the client has disconnected
-	case isGet && !isAllOutput(t.Result, output): // The caller may have wanted only the status.
-	case isGet && opts.wait > 0 && maxInline > 0:
+	case isGet && waitedForOutput && gotAllOutput:
 		h.Submitter.Collected(r, t)
+	case isGet && !waitedForOutput && !gotAllOutput: // The caller may have wanted only the status.
 	case isGet || opts.wait > 0:
 		h.Submitter.Delivered(r, t)
 	}
