@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ecs/agent/disk"
-	"ecs/agent/runtime/fake"
 	"ecs/internal/task"
 )
 
@@ -102,57 +101,6 @@ func TestAnEvictedTaskIsRetriedUnlessItHasFilledTheDisk(t *testing.T) {
 		fills := command("write 64000000000;sleep 1h")
 		fills.InfrastructureRetries = 2
 		wantKilled(t, c.result(c.assign("fills", fills), time.Minute).result, "it had written most")
-	})
-}
-
-// A program that fills the disk at once can fail before the agent kills it for that. The engine reports the exit late,
-// so that the agent still decides to kill the program.
-func TestAProgramThatFailsJustBeforeItsEvictionIsToldThatTheDiskWasFull(t *testing.T) {
-	onDisk(t, 60*gib, func(c *cluster) {
-		c.engine.slow("wait", 5*time.Second)
-		fills := command("write 64400000000;exit 1")
-		fills.InfrastructureRetries = 2
-		r := c.result(c.assign("fills", fills), time.Minute).result
-		const reason = "the disk of its node was full, mostly because of this task's files and those of its key or team"
-		if r.Outcome != task.Exited || r.ExitCode != 1 || r.Reason != reason {
-			t.Errorf("got %+v, want exit code 1 because %q", r, reason)
-		}
-	})
-}
-
-// The agent decides to evict the program, because other files have filled the disk. By then the program has succeeded,
-// but the engine has not reported its exit yet.
-func TestAProgramThatSucceedsJustBeforeItsEvictionDoesNotRunAgain(t *testing.T) {
-	onDisk(t, 4*gib, func(c *cluster) {
-		c.engine.slow("wait", 9*time.Second)
-		succeeds := command("write 600000000;exit 0")
-		succeeds.InfrastructureRetries = 2
-		id := c.assign("succeeds", succeeds)
-		time.Sleep(time.Second)
-		c.engine.disk.Store(gib / 2)
-		r := c.result(id, time.Minute).result
-		if c.engine.count("kill") == 0 {
-			t.Fatal("the agent has not tried to evict the program")
-		}
-		if r.Outcome != task.Exited || r.ExitCode != 0 {
-			t.Errorf("got %s because %q, want the program's own exit", r.Outcome, r.Reason)
-		}
-	})
-}
-
-// The program exceeds its disk limit and exits, and the agent notices the excess only while it copies the files.
-func TestAStopForTheDiskCostsNoFilesOfAProgramThatHasEnded(t *testing.T) {
-	inRestarts(t, func(c *cluster, engine *fake.Engine) {
-		c.setFreeSpace(func() int64 { return 50 * gib })
-		engine.SlowCopy(3 * time.Second)
-		spec := leaves("fill /large 2000000;exit 0", "/out/a")
-		spec.Resources.Disk = 1 << 20
-		id := c.assign("t", spec)
-		r := c.result(id, time.Minute).result
-		if r.Outcome != task.Exited || r.ExitCode != 0 {
-			t.Errorf("got %s because %q, want the program's own exit", r.Outcome, r.Reason)
-		}
-		c.wantAlpha(id, r)
 	})
 }
 

@@ -64,6 +64,8 @@ type Record struct {
 type Stop struct {
 	Outcome task.Outcome `json:"outcome"`
 	Reason  string       `json:"reason"`
+	// ForDisk is true if the agent ends the attempt because of its disk use.
+	ForDisk bool `json:"for_disk,omitzero"`
 	// KillAt is when the program is killed, after its stop signal; zero: at once.
 	KillAt time.Time `json:"kill_at,omitzero"`
 }

@@ -36,7 +36,7 @@ func record(n int) Record {
 	return Record{AttemptID: attemptID(n), CID: "cid", Owner: "key", Begun: now, Digest: "sha256:1", Output: "name-1-7-1",
 		Spec: task.Spec{Image: "busybox:1", Command: []string{"echo", "hi"}, Secrets: []byte("sealed"), Stdin: []byte("typed"),
 			Files: []task.File{{Path: "/f", Content: []byte("hidden")}}}.WithDefaults(task.V2, true),
-		Timings: task.Timings{Image: 1, Create: 2}, Stop: &Stop{Outcome: task.Cancelled, Reason: "asked"},
+		Timings: task.Timings{Image: 1, Create: 2}, Stop: &Stop{Outcome: task.Cancelled, Reason: "asked", ForDisk: true},
 		Result:    &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: 3, Stdout: task.Stream{Head: []byte("hi"), Bytes: 2, Kept: 2}},
 		StartedAt: now.Add(1), EndedAt: now.Add(2)}
 }

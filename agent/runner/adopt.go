@@ -10,7 +10,6 @@ import (
 	"ecs/agent/journal"
 	"ecs/agent/runtime"
 	"ecs/agent/upload"
-	"ecs/internal/task"
 	"ecs/internal/wait"
 )
 
@@ -62,8 +61,7 @@ func (f *Factory) Adopt(ctx context.Context, record journal.Record) *Runner {
 	}
 	r.times.Timings, r.times.startedAt = record.Timings, record.Begun
 	if record.Stop != nil {
-		forDisk := record.Stop.Outcome == task.Exited
-		r.life.askToEnd(&Stopped{Outcome: record.Stop.Outcome, Reason: record.Stop.Reason, ForDisk: forDisk},
+		r.life.askToEnd(&Stopped{Outcome: record.Stop.Outcome, Reason: record.Stop.Reason, ForDisk: record.Stop.ForDisk},
 			time.Until(record.Stop.KillAt))
 	}
 	return r

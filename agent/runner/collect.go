@@ -82,10 +82,11 @@ func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outpu
 // collectUntilStopped copies the task's result files out of the container. If the task is stopped or the node leaves
 // the cluster during the copying, the effect depends on where the files go:
 //
-//   - If they go to the node's disk (upload is nil), the copying is cancelled and the files are lost. A stop
-//     because of the task's disk use is ignored, since the program has ended and the copying takes limited time.
+//   - If they go to the node's disk (upload is nil), the copying is cancelled and the files are lost.
 //   - If they go to the object store, the upload gets a little more time. If that is not enough, the files are
 //     copied to the node's disk instead.
+//
+// A stop because of the task's disk use has no effect on the copying, since the program no longer writes.
 //
 // The program's result is reported even if files are lost, unless uploader.finish discards it to rerun the task.
 func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error) {
@@ -98,7 +99,7 @@ func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error)
 		// The task has not been stopped so far, so let a later stop request cancel the copying. An earlier request does
 		// not cancel it, because that request was meant to end the program and not to discard the files.
 		unwatch := context.AfterFunc(c.life.work, func() {
-			if why := context.Cause(c.life.work); upload != nil || !isForDisk(why) {
+			if why := context.Cause(c.life.work); !isForDisk(why) {
 				cut(why)
 			}
 		})

@@ -54,10 +54,14 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 	}
 	if result.Outcome.Infrastructure() {
 		r.container.ensureEnded(r.life.work)
-		if r.life.work.Err() != nil {
+		switch why := context.Cause(r.life.work); {
+		case isForDisk(why):
+			// An eviction does not end the wait, because another attempt still follows.
+			r.container.ensureEnded(r.life.attempt)
+		case why != nil:
 			// The attempt was told to stop while the runner waited for the container to end. The reason for that stop
 			// replaces the infrastructure failure as the outcome.
-			result = resultOf(exit, context.Cause(r.life.work))
+			result = resultOf(exit, why)
 		}
 	}
 	if s := &r.assigned.Spec; result.Outcome == task.Paused || (s.Stored.Saved || s.PauseAtDeadline) && result.Outcome != task.Cancelled {

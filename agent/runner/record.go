@@ -39,7 +39,7 @@ func (j *recorder) begin() error {
 func (j *recorder) writeStop(why error, killAt *time.Time) {
 	record := j.base
 	if stop, ok := errors.AsType[*Stopped](why); ok {
-		record.Stop = &journal.Stop{Outcome: stop.Outcome, Reason: stop.Reason}
+		record.Stop = &journal.Stop{Outcome: stop.Outcome, Reason: stop.Reason, ForDisk: stop.ForDisk}
 	} else if errors.Is(why, errRunTime) {
 		record.Stop = &journal.Stop{Outcome: task.TimedOut, Reason: errRunTime.Error()}
 	}
