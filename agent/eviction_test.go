@@ -63,6 +63,17 @@ func TestAStopForTheDiskCostsNoFilesOfAProgramThatHasEnded(t *testing.T) {
 	})
 }
 
+// The agent would otherwise evict another task, because the space does not become free.
+func TestAStopForTheDiskEndsACopyThatTakesLong(t *testing.T) {
+	inRestarts(t, func(c *cluster, engine *fake.Engine) {
+		c.setFreeSpace(func() int64 { return 50 * gib })
+		engine.SlowCopy(time.Hour)
+		spec := leaves("fill /large 2000000;exit 0", "/out/a")
+		spec.Resources.Disk = 1 << 20
+		c.lostFor(c.result(c.assign("t", spec), 25*time.Second).result, 0, "resources.disk allows")
+	})
+}
+
 func TestAStopForTheDiskDoesNotCutAnUploadShort(t *testing.T) {
 	withStore := func(cfg *Config) {
 		cfg.OpenStore = func(string) (objectstore.Store, error) { return new(storetest.Memory), nil }
@@ -86,16 +97,22 @@ func TestAStopForTheDiskDoesNotCutAnUploadShort(t *testing.T) {
 	}, withStore)
 }
 
-// Two attempts of a task must never run at once, so the retry has to wait for an engine that does not answer.
+// evictInVain has a task evicted for other files, while the engine does not answer the request to kill it.
+func (c *cluster) evictInVain() task.AttemptID {
+	c.engine.hang("kill")
+	small := command("write 600000000;sleep 1h")
+	small.InfrastructureRetries = 2
+	id := c.assign("small", small)
+	time.Sleep(5 * time.Second)
+	c.engine.disk.Store(gib / 2)
+	time.Sleep(5 * time.Minute)
+	return id
+}
+
+// Two attempts of a task must never run at once.
 func TestAnEvictedTaskIsRetriedOnlyOnceItsProgramHasEnded(t *testing.T) {
 	onDisk(t, 4*gib, func(c *cluster) {
-		c.engine.hang("kill")
-		small := command("write 600000000;sleep 1h")
-		small.InfrastructureRetries = 2
-		id := c.assign("small", small)
-		time.Sleep(5 * time.Second)
-		c.engine.disk.Store(gib / 2)
-		time.Sleep(5 * time.Minute)
+		id := c.evictInVain()
 		if c.results(id) != 0 {
 			t.Error("got a result while the program still runs")
 		}
@@ -103,5 +120,16 @@ func TestAnEvictedTaskIsRetriedOnlyOnceItsProgramHasEnded(t *testing.T) {
 		if r := c.result(id, 5*time.Minute).result; r.Outcome != task.Interrupted {
 			t.Errorf("got %s, want an infrastructure failure", r.Outcome)
 		}
+	})
+}
+
+func TestAnEvictedTaskCanBeCancelledWhileTheEngineHangs(t *testing.T) {
+	onDisk(t, 4*gib, func(c *cluster) {
+		id := c.evictInVain()
+		c.cancelTask(id)
+		if r := c.result(id, time.Second).result; r.Outcome != task.Cancelled {
+			t.Errorf("got %s, want the task to be cancelled", r.Outcome)
+		}
+		c.engine.heal("kill")
 	})
 }

@@ -27,6 +27,9 @@ const (
 	// limit for all owners together is twice as high. The copying is limited because it puts load on Docker and on the
 	// disk.
 	collectSlots = 4
+	// evictionGrace is how long the copying goes on after the task was stopped for its disk use. The program no longer
+	// writes, but its space must be free before the disk manager stops waiting for it and evicts another task.
+	evictionGrace = 20 * time.Second
 )
 
 var (
@@ -86,25 +89,23 @@ func (c *collection) collect(outcome task.Outcome, upload *uploader) *task.Outpu
 //   - If they go to the object store, the upload gets a little more time. If that is not enough, the files are
 //     copied to the node's disk instead.
 //
-// A stop because of the task's disk use has no effect on the copying, since the program no longer writes.
+// A stop because of the task's disk use has these effects only after evictionGrace.
 //
 // The program's result is reported even if files are lost, unless uploader.finish discards it to rerun the task.
 func (c *collection) collectUntilStopped(upload *uploader) (task.Outputs, error) {
 	if c.container.state != ended {
 		return task.Outputs{}, errUnconfirmed
 	}
-	ctx, cut := context.WithCancelCause(c.life.attempt)
-	defer cut(nil)
+	within := c.life.attempt
 	if c.life.work.Err() == nil {
 		// The task has not been stopped so far, so let a later stop request cancel the copying. An earlier request does
 		// not cancel it, because that request was meant to end the program and not to discard the files.
-		unwatch := context.AfterFunc(c.life.work, func() {
-			if why := context.Cause(c.life.work); !isForDisk(why) {
-				cut(why)
-			}
-		})
-		defer unwatch()
+		untilStopped, release := afterGrace(c.life.wanted, c.life.work, evictionGrace)
+		defer release()
+		within = untilStopped
 	}
+	ctx, cut := context.WithCancelCause(within)
+	defer cut(nil)
 	c.cancel.Store(&cut)
 	if upload != nil {
 		return upload.collect(ctx)

@@ -53,12 +53,9 @@ func (r *Runner) conclude(began time.Time, exit runtime.Exit, err error) (result
 		r.container.state = ended
 	}
 	if result.Outcome.Infrastructure() {
-		r.container.ensureEnded(r.life.work)
-		switch why := context.Cause(r.life.work); {
-		case isForDisk(why):
-			// An eviction does not end the wait, because another attempt still follows.
-			r.container.ensureEnded(r.life.attempt)
-		case why != nil:
+		// An eviction does not end this wait, because another attempt still follows.
+		r.container.ensureEnded(r.life.wanted)
+		if why := context.Cause(r.life.wanted); why != nil {
 			// The attempt was told to stop while the runner waited for the container to end. The reason for that stop
 			// replaces the infrastructure failure as the outcome.
 			result = resultOf(exit, why)

@@ -23,6 +23,8 @@ type lifetime struct {
 	work    context.Context         // ends also when the attempt is stopped
 	abandon context.CancelCauseFunc // ends the attempt without a report
 	stop    context.CancelCauseFunc // takes a *Stopped or errLeaving
+	wanted  context.Context         // ends like work, except when the attempt is stopped for its disk use
+	dismiss context.CancelCauseFunc // takes what stop takes
 	staying context.Context         // ends with attempt, and when the node leaves
 	leave   context.CancelCauseFunc // takes errLeaving
 
@@ -39,6 +41,7 @@ func newLifetime(agent context.Context, id task.AttemptID, held *lease.Lease) *l
 	l := &lifetime{id: id, lease: held, agent: agent, hastened: make(chan struct{}, 1)}
 	l.attempt, l.abandon = context.WithCancelCause(agent)
 	l.work, l.stop = context.WithCancelCause(l.attempt)
+	l.wanted, l.dismiss = context.WithCancelCause(l.attempt)
 	l.staying, l.leave = context.WithCancelCause(l.attempt)
 	return l
 }
@@ -69,6 +72,9 @@ func (l *lifetime) askToEnd(why error, grace time.Duration) {
 		wait.Notify(l.hastened)
 	}
 	l.stop(why)
+	if !isForDisk(why) {
+		l.dismiss(why)
+	}
 }
 
 // recall ends the attempt's work if it is still being prepared, and otherwise does nothing. The leader can't decide
